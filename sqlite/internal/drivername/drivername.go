@@ -8,7 +8,8 @@
 //
 // Go initializes the first package, by import path, whose imports are initialized. This
 // path sorts between those of the two drivers, and the blank imports hold it back until
-// the other driver can run. The test is in examples/embedding.
+// the other driver can run. The test is in test/sqlite. Decision 67 in docs/decisions.md
+// lists the alternatives, and says when this package can go.
 package drivername
 
 import (
