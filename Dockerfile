@@ -1,17 +1,29 @@
-# The program and nothing else: no shell, no libraries, and no user but a number. It
-# writes nowhere, so the root may be read-only. As process 1 it gets the signals itself:
-# SIGTERM stops a relay in order.
+# Build the image in a clone:
 #
-# The context has a static program for each platform, which a release puts there. By
-# hand, in a folder of its own:
-#
-#	CGO_ENABLED=0 go build -tags timetzdata -o image/linux/amd64/outbox ./cmd/outbox
-#	cp LICENSE image
-#	docker build --build-arg TARGETPLATFORM=linux/amd64 --file Dockerfile --tag outbox image
-FROM scratch
+#	docker build --tag outbox .
+ARG GO_IMAGE=golang:1.26
+
+# Go compiles for any platform, so this stage needs no emulation. Only BuildKit sets the
+# platforms' variables; the classic builder builds for its own machine.
+FROM --platform=${BUILDPLATFORM:-linux} ${GO_IMAGE} AS build
+ARG GOPROXY
+ARG TARGETARCH
 ARG TARGETPLATFORM
+WORKDIR /src
+COPY . .
+# A release's context has finished programs instead of the source, so that the image and the
+# archives hold the same bytes. The flags are those of .goreleaser.yaml.
+RUN if [ -f go.mod ]; then \
+		CGO_ENABLED=0 GOARCH=$TARGETARCH go build -tags timetzdata -trimpath -ldflags '-s -w' -o /outbox ./cmd/outbox; \
+	else \
+		cp "./$TARGETPLATFORM/outbox" /outbox; \
+	fi
+
+# The image has no shell and no libraries. The program writes nowhere, so the root may be
+# read-only. It runs as process 1, and SIGTERM stops a relay gracefully.
+FROM scratch
 COPY LICENSE /LICENSE
-COPY ${TARGETPLATFORM}/outbox /usr/bin/outbox
+COPY --from=build /outbox /usr/bin/outbox
 USER 65532:65532
 EXPOSE 9464
 ENTRYPOINT ["/usr/bin/outbox"]

@@ -65,6 +65,7 @@ jobs:
       OUTBOX_TEST_CONTAINERS: ${{ matrix.server }}
       # RabbitMQ also beside MySQL, for test/endtoend.
       OUTBOX_REQUIRE: sqlite,${{ matrix.server }}${{ startsWith(matrix.server, 'postgres') && ',docker,fish,mandoc,pgbouncer,promtool,rabbitmq,redis-server,systemd-analyze,zsh' || matrix.server == 'mysql:9.7' && ',rabbitmq' || '' }}
+      OUTBOX_IMAGE_GO: ${{ matrix.server == 'postgres:18' && 'golang:1.26' || '' }}
       OUTBOX_IMAGE_RABBITMQ_4: ${{ (startsWith(matrix.server, 'postgres') || matrix.server == 'mysql:9.7') && 'rabbitmq:4' || '' }}
     steps:
       - uses: actions/checkout@v7

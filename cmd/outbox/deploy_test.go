@@ -305,6 +305,15 @@ func TestRelease(t *testing.T) {
 	}
 }
 
+// The official image never downloads a newer Go, so it must have the one that go.mod asks for.
+func TestDockerfileHasOurGo(t *testing.T) {
+	version := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindStringSubmatch(deployed(t, "..", "go.mod"))[1]
+	want := "ARG GO_IMAGE=golang:" + version
+	if !strings.Contains(deployed(t, "..", "Dockerfile"), want) {
+		t.Errorf("the Dockerfile lacks %q", want)
+	}
+}
+
 // defaultGrace reads the default of --grace from the help.
 func defaultGrace(t *testing.T) time.Duration {
 	t.Helper()

@@ -5,6 +5,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,16 +20,20 @@ import (
 )
 
 // TestImage builds the Dockerfile and runs the image with a numeric user and a read-only root.
+// OUTBOX_IMAGE_GO names the Go image, and DOCKER_BUILDKIT chooses the builder.
 func TestImage(t *testing.T) {
 	long.Nightly(t, "builds an image")
 	if testing.Short() {
 		t.Skip("builds the program once more")
 	}
 	long.Program(t, "docker")
+	goImage := os.Getenv("OUTBOX_IMAGE_GO")
+	if goImage == "" {
+		long.Missing(t, "go-image", "set OUTBOX_IMAGE_GO to golang, or to what .ci/images/golang prints")
+	}
 	command := func(name string, args ...string) (string, error) {
 		cmd := exec.CommandContext(context.WithoutCancel(t.Context()), name, args...)
 		cmd.Dir = filepath.Join("..", "..")
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=") // without -race, which needs cgo
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
@@ -42,12 +48,25 @@ func TestImage(t *testing.T) {
 	if out, err := command("docker", "info"); err != nil {
 		long.Missing(t, "docker", out)
 	}
-	image, platform := t.TempDir(), "linux/"+runtime.GOARCH
-	must("go", "build", "-ldflags=-s", "-tags", "timetzdata", "-o", filepath.Join(image, platform, "outbox"), "./cmd/outbox")
-	must("cp", "LICENSE", image)
+	build := func(tag string, args ...string) (version string) {
+		t.Helper()
+		must("docker", append([]string{"build", "--force-rm", "--build-arg", "GO_IMAGE=" + goImage, "--tag", tag}, args...)...)
+		t.Cleanup(func() { must("docker", "rmi", "--force", tag) })
+		return must("docker", "run", "--rm", "--network=none", tag, "version")
+	}
+
+	// The build gets its modules from this machine's cache.
+	modules := filepath.Join(must("go", "env", "GOMODCACHE"), "cache", "download")
+	proxy := httptest.NewServer(http.FileServer(http.Dir(modules)))
+	defer proxy.Close()
 	tag := fmt.Sprintf("outbox-test-%d", os.Getpid())
-	must("docker", "build", "--build-arg", "TARGETPLATFORM="+platform, "--file", "Dockerfile", "--tag", tag, image)
-	t.Cleanup(func() { must("docker", "rmi", "--force", tag) })
+	version := build(tag, "--network=host", "--build-arg", "GOPROXY="+proxy.URL, ".")
+	isClone := must("git", "rev-parse", "--git-dir") == ".git"
+	isClean := must("git", "status", "--porcelain") == ""
+	commit := must("git", "rev-parse", "HEAD")
+	if isClone && isClean && !strings.Contains(version, "commit "+commit+",") {
+		t.Errorf("the image has %s, want the commit %s without changes", version, commit)
+	}
 
 	// The image's user may write to this volume.
 	data := t.TempDir()
@@ -94,5 +113,16 @@ func TestImage(t *testing.T) {
 	}
 	if code := must("docker", "inspect", "--format", "{{.State.ExitCode}}", name); code != "0" {
 		t.Errorf("the container's exit code is %s, want 0", code)
+	}
+
+	// A release's context has only the licence and finished programs.
+	release := t.TempDir()
+	platform := "linux/" + runtime.GOARCH
+	must("mkdir", "-p", filepath.Join(release, platform))
+	must("docker", "cp", name+":/usr/bin/outbox", filepath.Join(release, platform))
+	must("docker", "cp", name+":/LICENSE", release)
+	got := build(tag+"-release", "--build-arg", "TARGETPLATFORM="+platform, "--file", "Dockerfile", release)
+	if got != version {
+		t.Errorf("the release's image has %s, want %s", got, version)
 	}
 }
