@@ -85,6 +85,7 @@ func TestHelpHasTheUsualTerms(t *testing.T) {
 		"dlq":              `"parked" or "requeue"`,
 		"dead_letters":     `"parked" or "requeue"`,
 		"help dead-letter": `"parked" or "requeue"`,
+		"help env":         `"help environment"`,
 		"multi-tenant":     `"config"`,
 	} {
 		s.Fails(cli.ExitUsage, "", strings.Fields(args), "unknown command", "did you mean "+meant+"?")

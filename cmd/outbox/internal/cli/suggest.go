@@ -8,6 +8,9 @@ import (
 
 // suggestCommand proposes the commands that have word as a keyword, or else one with a similar name.
 func (g *Program) suggestCommand(word string) string {
+	if strings.HasPrefix(strings.ToLower(word), "env") {
+		return fmt.Sprintf(", did you mean %q?", "help "+environmentTopic)
+	}
 	var meant []string
 	for _, c := range g.All() {
 		for keyword := range strings.FieldsSeq(c.Keywords) {
