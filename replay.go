@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
@@ -95,6 +94,7 @@ func (o *Outbox) SelectReplay(ctx context.Context, f Filter, opts ReplayOptions)
 	if err != nil {
 		return nil, err
 	}
+	q.Pauses = o.pauses(ctx)
 	s := &Selection{o: o, action: ActionReplay, flags: replayFlags(f, opts)}
 	// With a limit, only a list keeps later messages from taking the place of those that are gone.
 	if o.source().Full() && (opts.Limit > 0 || !o.storeReplays(q)) {
@@ -105,19 +105,20 @@ func (o *Outbox) SelectReplay(ctx context.Context, f Filter, opts ReplayOptions)
 	if err != nil {
 		return nil, err
 	}
-	isUndo := s.set != nil && s.Len() > 0 && q.Undoes(s.set)
-	s.unpaused = isUndo && o.delivers(ctx, f)
+	isUndo := s.set != nil && q.Undoes(s.set)
+	s.unpaused = isUndo && s.counts.Unpaused > 0 && control.HasRelay(ctx, o.store, o.db)
 	return s, nil
 }
 
-// delivers reports whether a relay runs, and no pause can apply to the messages of f. After an error it assumes so.
-func (o *Outbox) delivers(ctx context.Context, f Filter) bool {
-	overlap := func(a, b string) bool { return a == "" || b == "" || a == b }
+// pauses returns the paused scopes. After an error it returns none, which at worst causes a needless warning.
+func (o *Outbox) pauses(ctx context.Context) (scopes []control.Scope) {
 	controls, _ := o.Controls(ctx)
-	paused := slices.ContainsFunc(controls, func(c Control) bool {
-		return c.Paused && overlap(c.Topic, f.Topic) && overlap(c.Type, f.Type)
-	})
-	return !paused && control.HasRelay(ctx, o.store, o.db)
+	for _, c := range controls {
+		if c.Paused {
+			scopes = append(scopes, control.Scope(c.Scope))
+		}
+	}
+	return scopes
 }
 
 // storeReplays reports whether the store runs a replay without a list. Published messages need none: the cursor

@@ -34,8 +34,8 @@ func (s *Selection) States() map[string]int { return maps.Clone(s.counts.States)
 // Notes returns what a person should know before the action. [Operator.Apply] may append to them.
 func (s *Selection) Notes() (notes []string) {
 	if s.unpaused {
-		notes = append(notes, "these messages are not paused, so relays may send newer ones of their keys first, and older ones twice: "+
-			"`outbox pause` prevents that")
+		notes = append(notes, fmt.Sprintf("%d of the messages are not paused by topic or type, so relays may send newer ones of their keys first, and older ones twice: "+
+			"`outbox pause` prevents that", s.counts.Unpaused))
 	}
 	if s.counts.Delayed > 0 {
 		notes = append(notes, fmt.Sprintf("%d of the messages will be scheduled again, for the original due time", s.counts.Delayed))

@@ -143,7 +143,10 @@ func TestUnpausedUndoWarns(t *testing.T) {
 
 	s.OK("", "pause", "--topic", "other")
 	s.OK("", "pace", "--topic", "orders", "--rate", "5")
+	s.OK("", "pause", "--destination", "elsewhere")
 	warns("--topic orders", true)
+	warns("--key a", true)
+	warns("", true)
 	s.OK("", "pause", "--topic", "orders")
 	warns("--topic orders", false)
 	warns("", false)

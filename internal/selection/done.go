@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
 )
 
 // A Request says what to replay.
@@ -14,6 +15,8 @@ type Request struct {
 	// Cursor fixes the times. Its DoneAt and Pos are the rank of the last message that was replayed.
 	Cursor dialect.Cursor
 	NewIDs bool
+	// Pauses holds the paused scopes, for [Counts.Unpaused].
+	Pauses []control.Scope
 }
 
 // rank returns a done row's rank. Published messages are replayed in the order in which they were done. Others became
@@ -38,6 +41,7 @@ func (s *Source) ForReplay(ctx context.Context, q Request, limit int) (*Set, err
 		q.Cursor.DoneAt, q.Cursor.Pos = q.Cursor.From, 0
 	}
 	return collect(limit, func(set *Set) error {
+		set.pauses = q.Pauses
 		return s.WalkDone(ctx, q, func(r *Row) bool {
 			if q.rank(r).compare(after) > 0 {
 				set.add(r, q.rank(r))

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/spool"
 )
 
@@ -17,6 +18,9 @@ type Counts struct {
 	// Delayed counts the discarded messages that are not due yet. Undated counts those that were discarded
 	// while scheduled, by a release that kept no due time.
 	Delayed, Undated int
+	// Unpaused counts the messages that none of a replay's pauses covers. A pause of a destination does not
+	// count, because only relays know a message's destination.
+	Unpaused int
 }
 
 // A Set holds selected messages, in the order in which a command changes them.
@@ -25,6 +29,7 @@ type Set struct {
 	entries *spool.Spool[entry]
 	limit   int // 0 means none
 	added   int
+	pauses  []control.Scope
 }
 
 // An entry names a selected message.
@@ -35,6 +40,7 @@ type entry struct {
 	Seq, Created, At int64
 	State            int8 // an index of states
 	Delayed, Undated bool
+	Paused           bool
 }
 
 // A rank orders entries.
@@ -83,6 +89,7 @@ func (s *Set) add(r *Row, at rank) {
 		e.Delayed = r.Due > r.Now
 		e.Undated = r.Due == 0 && r.Reason == ""
 	}
+	e.Paused = slices.ContainsFunc(s.pauses, func(p control.Scope) bool { return p.Covers(r.Topic, r.Type, "") })
 	s.entries.Add(e)
 	s.added++
 }
@@ -104,6 +111,9 @@ func (s *Set) count() error {
 			}
 			if e.Undated {
 				s.Undated++
+			}
+			if !e.Paused {
+				s.Unpaused++
 			}
 		}
 	}
