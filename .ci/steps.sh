@@ -55,6 +55,9 @@ step() {
 	running[$!]=$n
 }
 
+# not_run REASON: ends a step that this machine cannot run. The report names it, and does not fail.
+not_run() { echo "$1" >"$tmp/$n.not-run"; }
+
 # await_steps N: waits until at most N steps run.
 await_steps() {
 	local pid n
@@ -64,7 +67,9 @@ await_steps() {
 			! kill -0 "$pid" 2>/dev/null || continue
 			n=${running[$pid]}
 			unset "running[$pid]"
-			if wait "$pid"; then
+			if [[ -e $tmp/$n.not-run ]]; then
+				echo "--- ${names[n]}: NOT RUN: $(cat "$tmp/$n.not-run")" | tee --append "$tmp/not-run"
+			elif wait "$pid"; then
 				cat "$tmp/$n.log"
 				echo "--- ${names[n]}: passed in $(cat "$tmp/$n.time") s"
 			else
@@ -94,7 +99,7 @@ time_line() {
 # report: prints each failure and each step's time. It fails unless every step passed. A time fails
 # nothing, since the machine may be slow or busy.
 report() {
-	local n
+	local n other=
 	await_steps 0
 	for n in "${failed[@]}"; do
 		say "output of ${names[n]}"
@@ -109,6 +114,10 @@ report() {
 	for n in "${failed[@]}"; do
 		echo "FAILED: ${names[n]}"
 	done
+	if [[ -e $tmp/not-run ]]; then
+		cat "$tmp/not-run"
+		other=" other"
+	fi
 	[[ -n $chosen ]] || { echo "no step matches $only"; return 1; }
-	((${#failed[@]} == 0)) && echo "every step${only:+ that matches $only} passed"
+	((${#failed[@]} == 0)) && echo "every$other step${only:+ that matches $only} passed"
 }

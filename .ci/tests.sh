@@ -13,6 +13,13 @@ race() {
 }
 plain() { RACE='' race "$@"; }
 
+# with_tests PACKAGES: prints the folders of those that have tests, on one line.
+with_tests() {
+	local format='{{if or .TestGoFiles .XTestGoFiles}}.{{slice .ImportPath (len "github.com/outbox-suite/outbox")}}{{end}}'
+	# shellcheck disable=SC2086 # one word for each package
+	go list -f "$format" $1 | paste --serial --delimiters=' '
+}
+
 # requiring NAMES COMMAND...: makes the tests fail, not skip, if one of these is missing.
 requiring() { OUTBOX_REQUIRE=$OUTBOX_REQUIRE,$1 "${@:2}"; }
 
@@ -21,7 +28,7 @@ with_containers() { OUTBOX_TEST_CONTAINERS=$1 requiring "$@"; }
 
 # with_pubsub COMMAND...: runs the command if the machine has Pub/Sub's emulator, which the scripts cannot install.
 with_pubsub() {
-	if [[ $OUTBOX_REQUIRE == *pubsub-emulator* ]]; then "$@"; else echo "NOT RUN: Pub/Sub's emulator is missing"; fi
+	if [[ $OUTBOX_REQUIRE == *pubsub-emulator* ]]; then "$@"; else not_run "Pub/Sub's emulator is missing"; fi
 }
 
 # build RACED IMAGE...: gets the images and other programs. Meanwhile it compiles all packages and tests, and

@@ -1,5 +1,5 @@
 // Command tally reads the output of go test -json. It prints each failure, and how many tests passed and
-// skipped in each package. It fails unless a test passed in every package that has tests, so a step
+// skipped in each package. It fails unless a test passed in every package, so a step
 // of CI cannot pass by skipping everything. It leaves other failures to go test's exit code.
 package main
 
@@ -61,9 +61,6 @@ func tally(in io.Reader, out *log.Logger, verbose bool) error {
 				r.endTest(e, out, show)
 				continue
 			}
-			if e.Action == "skip" { // the package has no test files
-				continue
-			}
 			tested = true
 			r.end(out, show)
 			if r.counts["pass"] == 0 {
@@ -72,7 +69,7 @@ func tally(in io.Reader, out *log.Logger, verbose bool) error {
 		}
 	}
 	if !tested {
-		return errors.New("no package has tests")
+		return errors.New("no package was tested")
 	}
 	return errors.Join(problems...)
 }

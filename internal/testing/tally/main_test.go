@@ -15,11 +15,12 @@ func TestTally(t *testing.T) {
 		want   string
 		fails  bool
 	}{
-		{"Passed", "start:p output:p:A:noise pass:p:A skip:p:B output:p::ok pass:p start:q skip:q", "ok\t1 passed, 1 skipped", false},
+		{"Passed", "start:p output:p:A:noise pass:p:A skip:p:B output:p::ok pass:p", "ok\t1 passed, 1 skipped", false},
 		{"AllSkipped", "start:p skip:p:A pass:p", "0 passed, 1 skipped", true},
 		{"AllSubtestsSkipped", "start:p skip:p:A/b/c pass:p:A pass:p", "0 passed, 1 skipped", true},
 		{"OnePackageRanNothing", "start:p start:q pass:p:A pass:p pass:q", "0 passed, 0 skipped", true},
-		{"NoTestFiles", "start:p skip:p", "", true},
+		{"NoTestFiles", "start:p pass:p:A pass:p start:q skip:q", "", true},
+		{"NoPackage", "", "", true},
 		{"Failed", "start:p output:p:A:cause output:p:B:noise skip:p:B fail:p:A fail:p", "cause", true},
 		{"TimedOut", "start:p output:p:A:stack fail:p", "stack", true},
 		{"DoesNotCompile", "build-output:::undefined build-fail start:p fail:p", "undefined", true},
