@@ -15,7 +15,8 @@ func TestGateNamesNoTests(t *testing.T) {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(string(script)) {
-			if choice.MatchString(line) {
+			text := strings.ReplaceAll(line, ".TestGoFiles", "") // a field of go list, not a test
+			if choice.MatchString(text) {
 				t.Errorf("%s chooses tests by name; mark them with package long instead:\n%s", file, line)
 			}
 		}
