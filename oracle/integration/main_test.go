@@ -18,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
@@ -189,5 +190,8 @@ func TestMain(m *testing.M) {
 func onEachServer(t *testing.T, test func(t *testing.T, server *containers.Server)) {
 	t.Helper()
 	t.Run("oracle", func(t *testing.T) { enginetest.EachServer(t, "oracle", test) })
-	t.Run("standin", func(t *testing.T) { test(t, &containers.Server{Engine: "oracle-standin", DSN: standInDSN(t)}) })
+	t.Run("standin", func(t *testing.T) {
+		long.Nightly(t, "runs on the stand-in, which rewrites each statement")
+		test(t, &containers.Server{Engine: "oracle-standin", DSN: standInDSN(t)})
+	})
 }

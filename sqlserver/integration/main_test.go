@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/standin/tds"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -99,7 +100,10 @@ func onEach(t *testing.T, test func(t *testing.T, f *fixture)) {
 // onEachDatabase runs test on the stand-in, and in both databases of every real server.
 func onEachDatabase(t *testing.T, test func(t *testing.T, d database)) {
 	t.Helper()
-	t.Run("StandIn", func(t *testing.T) { test(t, standIn(t)) })
+	t.Run("StandIn", func(t *testing.T) {
+		long.Nightly(t, "runs on the stand-in, which rewrites each statement")
+		test(t, standIn(t))
+	})
 	t.Run("Server", func(t *testing.T) {
 		for _, server := range containers.Servers(t, "sqlserver") {
 			for _, d := range databases(t, server) {
