@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/pgcluster"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -17,7 +16,6 @@ var every = []string{"cache_statement", "cache_describe", "describe_exec", "exec
 
 // TestModes runs every operation in every mode of pgx.
 func TestModes(t *testing.T) {
-	long.Nightly(t, "runs every statement in each of the driver's modes")
 	onEach(t, func(t *testing.T, f *fixture) {
 		for _, mode := range every {
 			t.Run(mode, func(t *testing.T) {

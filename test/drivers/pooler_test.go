@@ -114,7 +114,6 @@ func nobody(t *testing.T, files ...string) *syscall.Credential {
 // TestPooler runs everything through PgBouncer from several connections, in the modes that do
 // not cache prepared statements.
 func TestPooler(t *testing.T) {
-	long.Nightly(t, "runs many statements through PgBouncer")
 	onEach(t, func(t *testing.T, f *storetest.Fixture) {
 		dsn := pooled(t, f.DSN)
 		for mode, dsn := range map[string]string{
@@ -175,7 +174,6 @@ func again(m dialect.Message) dialect.Message {
 
 // TestPoolerHint checks that the error names the remedy when a pooler mixes up prepared statements.
 func TestPoolerHint(t *testing.T) {
-	long.Nightly(t, "runs many statements through PgBouncer")
 	onEach(t, func(t *testing.T, f *storetest.Fixture) {
 		db := f.Open(dsns.With(pooled(t, f.DSN), "default_query_exec_mode", "cache_statement"))
 		// The pooler moves sessions between clients that use the same names for prepared statements. Old
