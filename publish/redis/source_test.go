@@ -274,7 +274,7 @@ func TestSourceErrors(t *testing.T) {
 }
 
 func TestSourceInACluster(t *testing.T) {
-	long.Nightly(t, "starts a cluster")
+	long.Slow(t, "starts a cluster")
 	t.Parallel()
 	low, high, replica := newCluster(t)
 	const onLow, onHigh = "b", "a"

@@ -309,7 +309,7 @@ func TestSourcesWithEqualNames(t *testing.T) {
 
 // In a cluster, other subjects raise a durable's sequence, and redeliveries raise its number. Together they are no loss.
 func TestSourceAfterRedeliveries(t *testing.T) {
-	long.Nightly(t, "starts a cluster")
+	long.Slow(t, "starts a cluster")
 	t.Parallel()
 	_, servers := cluster(t, "", "")
 	s, m := newShop(t, servers, jetstream.StreamConfig{Replicas: 3, Retention: jetstream.WorkQueuePolicy}), newMemory()
