@@ -131,7 +131,7 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 	case c.wait:
 		if now.Obedience, err = awaitRelays(ctx, p, o, at, c.maxWait); err == nil {
 			line := "all running relays obey"
-			if !control.HasRelay(ctx, o.Store(), o.Outbox.DB()) {
+			if !control.HasRelay(ctx, o.Store(), o.DB()) {
 				line = "no relay is running; one of this release obeys from its start"
 			}
 			lines = append(lines, line)

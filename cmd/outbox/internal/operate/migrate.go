@@ -41,7 +41,7 @@ docs/retention.md for the requirements.
 is used beside its original under the same names, or the two count as one outbox.` + scope.ChangeHelp,
 	Examples: `
   outbox migrate --dsn sqlite:orders.db
-  OUTBOX_DSN=postgres://app:secret@db/shop outbox migrate --lanes 32
+  OUTBOX_DSN=postgres://app@db/shop outbox migrate --lanes 32
   outbox migrate --config shop.yaml --all-outboxes`,
 	FlagGroups: []cli.FlagGroup{{Title: "Schema flags", Names: "partition-done new-identity"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {

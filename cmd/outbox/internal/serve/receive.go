@@ -47,7 +47,7 @@ With --http it serves /metrics, /healthz, /readyz (503: it takes no messages) an
 page, as outbox relay does. To receive and relay in one process, give an entry of a
 shop file the setting "from"; see outbox config.`,
 	Examples: `
-  export OUTBOX_DSN=postgres://app:secret@db/billing OUTBOX_PREFIX=billing
+  export OUTBOX_DSN=postgres://app@db/billing OUTBOX_PREFIX=billing
   outbox migrate
   outbox receive --from 'nats://localhost:4222?stream=ORDERS' &
   outbox relay --publish 'http://localhost:8080/events#allow=127.0.0.1' \

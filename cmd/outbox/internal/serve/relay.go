@@ -50,7 +50,7 @@ The log goes to standard error. It never shows payloads, and shows keys only wit
 --log-keys. Webhook requests are signed with OUTBOX_WEBHOOK_SECRETS and carry
 OUTBOX_WEBHOOK_AUTHORIZATION as their Authorization header.`,
 	Examples: `
-  export OUTBOX_DSN=postgres://app:secret@db/shop
+  export OUTBOX_DSN=postgres://app@db/shop
   outbox relay --publish kafka://localhost:9092 --http 127.0.0.1:9464
   outbox relay --publish file:out.ndjson --workers 8 --until-empty`,
 	FlagGroups: []cli.FlagGroup{
