@@ -98,6 +98,9 @@ func (d *driver) draining() bool {
 
 // holdsAll reports whether the relay holds every lane, so that a round's read can replace a poll for ready messages.
 func (d *driver) holdsAll() bool {
+	if slices.ContainsFunc(d.holds, func(h *hold) bool { return h.closed }) {
+		return false // a round does not read a closed lane
+	}
 	return d.relay.rounder != nil && len(d.holds) == len(d.relay.lanes) && d.enough == nil && !d.cfg.UntilEmpty
 }
 

@@ -212,7 +212,12 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 		d.relay.size.Fit(r.rows)
 	}
 	items, further := h.lane.pins.skip(d.now, r.items, r.known)
-	h.passing = h.passing || len(items) < len(r.items) && len(r.known.Keys) > 0
+	if len(items) < len(r.items) && len(r.known.Keys) > 0 {
+		h.passing = true
+		if h.window.Load.Rows == 0 {
+			s.wanted = true // the keys were settled during the read, so no later settle asks for their skipped rows
+		}
+	}
 	var sum window.Load
 	for i := range items {
 		it := &items[i]

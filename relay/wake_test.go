@@ -79,6 +79,43 @@ func TestWakeDuringSettleIsNotLost(t *testing.T) {
 	})
 }
 
+// A round skips the messages of a key in flight. That key may be settled before the round ends.
+func TestWakeBeforeSlowRoundIsNotLost(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(1)
+		m.Full = true
+		m.delay("round", 500*time.Millisecond)
+		o := m.open(t)
+		b := &broker{answer: taking(10 * time.Millisecond)}
+		defer run(t, o, b, relay.Config{PollMin: time.Hour, PollMax: time.Hour})()
+		synctest.Wait()
+		first := m.send(t, o, "a")
+		time.Sleep(5 * time.Millisecond)
+		second := m.send(t, o, "a")
+		time.Sleep(2 * time.Second)
+		b.wantAccepted(t, first, second)
+	})
+}
+
+func TestWakeDuringReleaseIsNotLost(t *testing.T) {
+	for _, rounds := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			const idle = 5 * time.Second // a third of the lease; then the relay releases the lane
+			m := newMemory(1)
+			m.Full = rounds
+			m.delay("release", time.Second)
+			o, b := m.open(t), &broker{}
+			defer run(t, o, b, relay.Config{Lease: 3 * idle, PollMin: time.Hour, PollMax: time.Hour})()
+			synctest.Wait()
+			first := m.send(t, o, "a")
+			time.Sleep(idle + 500*time.Millisecond)
+			second := m.send(t, o, "a")
+			time.Sleep(time.Second)
+			b.wantAccepted(t, first, second)
+		})
+	}
+}
+
 func TestNamedMessagePassesSlowCallAtOnce(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{answer: slowOn(m.send(t, o, "slow"))}
