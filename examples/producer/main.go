@@ -53,7 +53,7 @@ func run(ctx context.Context, dsn string, publisher relay.Publisher, logger *slo
 		return err
 	}
 
-	observer, err := newObserver(box, logger)
+	observer, err := newObserver(box, logger) //nolint:contextcheck // metrics belong to no request
 	if err != nil {
 		return err
 	}
