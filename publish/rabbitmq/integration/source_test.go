@@ -39,8 +39,8 @@ func testSuite(t *testing.T, b *broker) {
 		amqp.QueueTypeClassic: nil,
 	} {
 		t.Run(kind, func(t *testing.T) {
-			if kind == amqp.QueueTypeClassic && long.Size(1, 0) == 0 {
-				t.Skip("set OUTBOX_FULL=1 to run it")
+			if kind == amqp.QueueTypeClassic {
+				long.Nightly(t, "repeats the suite on a second kind of queue")
 			}
 			long.NightlyScenarios(t, "restarts the broker", "Outage")
 			long.NightlyScenarios(t, "waits for the source's periodic checks", "Position/Shared")
