@@ -184,6 +184,7 @@ func New(o *outbox.Outbox, cfg Config) (*Receiver, error) {
 	log := cfg.Logger.With("consumer", cfg.Name)
 	return &Receiver{
 		cfg: cfg, log: log, outbox: o, writer: writer, news: make(chan struct{}, 1),
+		witness:   witness{checking: make(chan struct{}, 1)},
 		positions: position.NewDurable(position.TableOf(o.Dialect(), o.Store(), o.DB()), cfg.Owner, log),
 		state:     outbox.ReceiverState{Owner: cfg.Owner, Consumer: cfg.Name, Waiting: -1},
 	}, nil

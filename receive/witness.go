@@ -31,7 +31,8 @@ type witness struct {
 	fresh []commit    // not checked yet
 	timer *time.Timer // the next check, or nil
 
-	checking sync.Mutex
+	// checking is a lock that is held across queries. A wait for a mutex would stop the clock of testing/synctest.
+	checking chan struct{}
 	checked  []commit // oldest first
 }
 
@@ -112,8 +113,8 @@ func (r *Receiver) stopWatching(ctx context.Context) {
 // checkCommits records a loss if the database lacks any commit.
 func (r *Receiver) checkCommits(ctx context.Context) error {
 	w := &r.witness
-	w.checking.Lock()
-	defer w.checking.Unlock()
+	w.checking <- struct{}{}
+	defer func() { <-w.checking }()
 	w.checked = slices.DeleteFunc(w.checked, func(c commit) bool { return time.Since(c.last) > commitsKept })
 	w.mu.Lock()
 	all := slices.Concat(w.checked, w.fresh)

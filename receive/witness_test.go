@@ -107,3 +107,21 @@ func TestKeptCommitsRaiseNoAlarm(t *testing.T) {
 		})
 	}
 }
+
+func TestStopDuringSlowCheck(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := start(t, receive.Config{})
+		restore := f.backUp()
+		f.store(step(t, "k", 1))
+		restore()
+		time.Sleep(4 * time.Second) // the first check is due after five
+		writer, err := f.o.DB().BeginTx(t.Context(), nil)
+		f.must(err)
+		_, err = writer.ExecContext(t.Context(), "DELETE FROM outbox_done") // takes the write lock
+		f.must(err)
+		time.AfterFunc(3*time.Second, func() { _ = writer.Rollback() })
+		time.Sleep(2 * time.Second)
+		f.stop()
+		f.wantLoss()
+	})
+}
