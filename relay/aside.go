@@ -78,7 +78,8 @@ func (d *driver) inWay(h *hold, it *window.Item) bool {
 // skipRetry leaves a paused retry in its table, and makes the lane's reads skip its class until the next probe. If
 // they cannot, and other retries may be behind it, it parks the retry again. It also does to replace a mark.
 func (d *driver) skipRetry(h *hold, q *window.Queue) {
-	it, roll := q.Take(1)[0], d.relay.dice
+	it := q.Take(1)[0]
+	roll := d.relay.dice
 	if it.Marked || it.Unwanted && h.due.more {
 		d.park(h, it, d.setAside(q.Flow.Class), roll.Jitter(d.cfg.BreakerMax))
 		return

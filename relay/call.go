@@ -133,7 +133,8 @@ func (a *abandoned) add(id uuid.UUID, n int) {
 		a.byID = make(map[uuid.UUID]int)
 	}
 	a.calls += n
-	if a.byID[id] += n; a.byID[id] == 0 {
+	a.byID[id] += n
+	if a.byID[id] == 0 {
 		delete(a.byID, id)
 	}
 }

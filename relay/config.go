@@ -119,12 +119,14 @@ type Config struct {
 func (c Config) withDefaults() (Config, error) {
 	var errs []error
 	number := func(name string, v *int, def int) {
-		if *v = cmp.Or(*v, def); *v < 0 {
+		*v = cmp.Or(*v, def)
+		if *v < 0 {
 			errs = append(errs, fmt.Errorf("%s is %d: give a number above 0", name, *v))
 		}
 	}
 	duration := func(name string, v *time.Duration, def, least time.Duration) {
-		if *v = cmp.Or(*v, def); *v < least {
+		*v = cmp.Or(*v, def)
+		if *v < least {
 			errs = append(errs, fmt.Errorf("%s is %v: give at least %v", name, *v, least))
 		}
 	}
@@ -133,7 +135,8 @@ func (c Config) withDefaults() (Config, error) {
 	number("publish concurrency", &c.PublishConcurrency, 32)
 	number("publish size", &c.PublishSize, 500)
 	number("max attempts", &c.MaxAttempts, 20)
-	if c.BatchBytes = cmp.Or(c.BatchBytes, 16<<20); c.BatchBytes < 0 {
+	c.BatchBytes = cmp.Or(c.BatchBytes, 16<<20)
+	if c.BatchBytes < 0 {
 		errs = append(errs, fmt.Errorf("batch bytes is %d: give a number above 0", c.BatchBytes))
 	}
 	duration("lease", &c.Lease, 15*time.Second, time.Second)
@@ -146,7 +149,8 @@ func (c Config) withDefaults() (Config, error) {
 	duration("breaker min", &c.BreakerMin, 500*time.Millisecond, time.Millisecond)
 	duration("breaker max", &c.BreakerMax, 30*time.Second, c.BreakerMin)
 	const longest = 30 * 24 * time.Hour // a cap that keeps multiples of a duration from overflowing
-	c.BreakerMin, c.BreakerMax = min(c.BreakerMin, longest), min(c.BreakerMax, longest)
+	c.BreakerMin = min(c.BreakerMin, longest)
+	c.BreakerMax = min(c.BreakerMax, longest)
 	duration("purge every", &c.PurgeEvery, time.Minute, time.Second)
 	duration("grace", &c.Grace, 10*time.Second, time.Millisecond)
 	if c.Heartbeat != NoHeartbeat {

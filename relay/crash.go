@@ -32,15 +32,18 @@ func (d *driver) watch(h *hold, it *window.Item) {
 	case it.Kind == window.Unsent:
 	case it.Kind == window.Ready:
 		if h.ready.inherited {
-			it.Kind, it.Err = window.Unsent, errUnreleased
+			it.Kind = window.Unsent
+			it.Err = errUnreleased
 		}
 	case last != control.BegunReason && last != control.CrashReason:
 		it.Watched = h.due.inherited || last == control.UnreleasedReason
 	case it.Row.Attempts < d.cfg.rules(it.Flow.Class).MaxAttempts:
-		it.Kind, it.Watched = window.Suspect, true
+		it.Kind = window.Suspect
+		it.Watched = true
 	default:
 		it.Row.Attempts-- // its death counts the last attempt again
-		it.Kind, it.Err = window.Unsent, Permanent(errCrashed)
+		it.Kind = window.Unsent
+		it.Err = Permanent(errCrashed)
 	}
 }
 
@@ -57,7 +60,8 @@ type search struct {
 // sendSuspect starts the call of a suspect when no other is under way. It reports whether other messages must
 // wait for that. It disregards calls that are older than a turn, so that slow calls do not stop the relay.
 func (d *driver) sendSuspect() bool {
-	s, recent := &d.search, func(c *call) bool { return !d.reached(c.Began.Add(d.cfg.Turn)) }
+	s := &d.search
+	recent := func(c *call) bool { return !d.reached(c.Began.Add(d.cfg.Turn)) }
 	if s.call != nil {
 		return recent(s.call)
 	}

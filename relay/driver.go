@@ -37,13 +37,15 @@ type driver struct {
 
 // run drives the relay until it has stopped or has nothing left to do.
 func (d *driver) run() {
-	timer, stop := time.NewTimer(0), d.stop.Done()
+	timer := time.NewTimer(0)
+	stop := d.stop.Done()
 	defer timer.Stop()
 	d.pollNow()
 	for {
 		d.now = time.Now()
 		d.wake = d.now.Add(time.Hour)
-		if d.step(); d.ending && len(d.holds) == 0 && d.running == 0 {
+		d.step()
+		if d.ending && len(d.holds) == 0 && d.running == 0 {
 			return
 		}
 		timer.Reset(time.Until(d.wake))

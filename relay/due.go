@@ -25,14 +25,21 @@ func (d *driver) wantsDue(h *hold) bool {
 
 // readDue moves due scheduled messages to the ready table, and reads due retries.
 func (d *driver) readDue(h *hold) {
-	relay, r := d.relay, d.begin(h, &h.due, floors.Mark{})
-	limit, scheduled := r.limit(), h.scheduled
-	h.scheduled, h.feed.unread = false, false
+	relay := d.relay
+	r := d.begin(h, &h.due, floors.Mark{})
+	limit := r.limit()
+	scheduled := h.scheduled
+	h.scheduled = false
+	h.feed.unread = false
 	d.skipHidden(r, &limit)
-	moved, held, full, more := 0, true, false, false
+	moved := 0
+	held := true
+	full := false
+	more := false
 	d.query(h.publishing, "read due", func(ctx context.Context) error {
 		if scheduled {
-			if moved, held, more = relay.surface(ctx, h.lease); !held {
+			moved, held, more = relay.surface(ctx, h.lease)
+			if !held {
 				return nil
 			}
 		}
@@ -44,13 +51,15 @@ func (d *driver) readDue(h *hold) {
 			d.lose(h)
 		}
 		h.feed.rows = 0
-		l, took := h.lane, d.searchTime(r.began)
+		l := h.lane
+		took := d.searchTime(r.began)
 		switch added := d.add(r, &h.due, full, err); {
 		case added+moved == 0:
 			l.misses++
 			l.dueAt = d.now.Add(max(backoff.Ceiling(l.misses, d.cfg.PollMin, d.cfg.PollMax)/2, searchShare*took))
 		case len(r.hidden) > 0:
-			l.misses, l.dueAt = 0, d.now.Add(readShare*took)
+			l.misses = 0
+			l.dueAt = d.now.Add(readShare * took)
 		default:
 			l.misses = 0
 		}
@@ -59,7 +68,9 @@ func (d *driver) readDue(h *hold) {
 		}
 		h.ready.wanted = h.ready.wanted || moved > 0
 		if more {
-			h.scheduled, h.due.wanted, h.due.more = true, true, true
+			h.scheduled = true
+			h.due.wanted = true
+			h.due.more = true
 		}
 	})
 }
@@ -88,7 +99,8 @@ func (d *driver) skipHidden(r *reading, limit *dialect.Limit) {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Type, b.Type))
 	}
 	for _, what := range slices.SortedFunc(maps.Keys(hidden), byName) {
-		switch d.noteTrouble(r.hold, hidden[what].flow.Class, 0); {
+		d.noteTrouble(r.hold, hidden[what].flow.Class, 0)
+		switch {
 		case len(limit.Paused)+len(limit.PausedTypes) == dialect.MaxPaused:
 		case what.Type == "":
 			limit.Paused = append(limit.Paused, what.Topic)

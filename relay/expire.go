@@ -61,7 +61,8 @@ func (d *driver) expired(it *window.Item) bool {
 
 // expire gives a message up, which frees its key.
 func (d *driver) expire(h *hold, it *window.Item) {
-	if it.Deadline = deadline(it); it.Parked() {
+	it.Deadline = deadline(it)
+	if it.Parked() {
 		h.feed.expired++
 		for _, p := range it.Gate.Paces() {
 			p.Expired = d.now

@@ -23,7 +23,8 @@ func (c *Config) rules(of *class.Class) (r handling.Rules) {
 	if of.Rules != nil {
 		r = *of.Rules
 	}
-	r.Timeout, r.MaxAttempts = cmp.Or(r.Timeout, c.PublishTimeout), cmp.Or(r.MaxAttempts, c.MaxAttempts)
+	r.Timeout = cmp.Or(r.Timeout, c.PublishTimeout)
+	r.MaxAttempts = cmp.Or(r.MaxAttempts, c.MaxAttempts)
 	r.RetryMax = cmp.Or(r.RetryMax, max(c.RetryMax, r.RetryMin))
 	r.RetryMin = cmp.Or(r.RetryMin, min(c.RetryMin, r.RetryMax))
 	return r
@@ -53,7 +54,8 @@ func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handl
 		release := context.AfterFunc(d.stop, func() { cancel(errStopped) }) //nolint:contextcheck // either ends the wait
 		leave, err := rules.Enter(waiting)
 		release()
-		if cancel(nil); err != nil {
+		cancel(nil)
+		if err != nil {
 			return all(len(messages), err)
 		}
 		defer leave()
@@ -77,7 +79,8 @@ func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handl
 
 // gathers reports whether a queue of new messages waits for more, to fill a batch.
 func (d *driver) gathers(h *hold, q *window.Queue) bool {
-	rules, it := q.Flow.Class.Rules, q.Front()
+	rules := q.Flow.Class.Rules
+	it := q.Front()
 	if rules == nil || rules.Batch <= 1 || q.Kind != window.Ready || it.Part != 0 || h.ready.more || d.cfg.UntilEmpty {
 		return false
 	}
@@ -110,7 +113,8 @@ func (d *driver) split(items []*window.Item, err error) bool {
 		if i == 0 || i == len(items)/2 {
 			d.parts++
 		}
-		it.Part, it.Err = d.parts, err
+		it.Part = d.parts
+		it.Err = err
 	}
 	return true
 }

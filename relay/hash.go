@@ -33,12 +33,14 @@ type notes struct {
 // writeNote starts to write the waiting note, so that status shows the wrong hash. A run ends only after the write. Delivery does
 // not depend on it, so its failures are not [Erred] events.
 func (d *driver) writeNote() {
-	r, n := d.relay, &d.relay.notes
+	r := d.relay
+	n := &d.relay.notes
 	if n.waiting == nil || !d.reached(n.next) {
 		return
 	}
 	note := n.waiting
-	n.waiting, n.next = nil, d.now.Add(noteEvery)
+	n.waiting = nil
+	n.next = d.now.Add(noteEvery)
 	if r.controller == nil {
 		return
 	}

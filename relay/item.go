@@ -32,14 +32,17 @@ func appendItems(items []window.Item, rows []dialect.Row) []window.Item {
 		case it.Row.Blocked:
 			it.Outcome = window.Held
 		case outbox.IsErased(it.Row.Headers): // an older version of the program has requeued or replayed an erased message
-			it.Kind, it.Err = window.Unsent, Permanent(errors.New("erased"))
+			it.Kind = window.Unsent
+			it.Err = Permanent(errors.New("erased"))
 		case it.Row.Headers != "{}":
 			// Only another program's insert can store invalid headers, and no retry fixes them.
 			if err := json.Unmarshal([]byte(it.Row.Headers), &it.Headers); err != nil {
-				it.Kind, it.Headers = window.Unsent, nil
+				it.Kind = window.Unsent
+				it.Headers = nil
 				it.Err = Permanent(fmt.Errorf("headers are not a JSON object of strings: %w", err))
 			} else if err := forOperator(it); err != nil {
-				it.Kind, it.Err = window.Unsent, err
+				it.Kind = window.Unsent
+				it.Err = err
 			}
 		}
 	}
@@ -65,7 +68,8 @@ func forOperator(it *window.Item) error {
 
 // message converts an item for the publisher.
 func message(lease dialect.Lease, it *window.Item) Message {
-	row, headers := &it.Row, it.Headers
+	row := &it.Row
+	headers := it.Headers
 	if !it.Deadline.IsZero() {
 		headers = expiry.With(headers, it.Deadline)
 	}
@@ -83,9 +87,13 @@ func message(lease dialect.Lease, it *window.Item) Message {
 func settlement(items []*window.Item, archive bool) dialect.Settlement {
 	s := dialect.Settlement{Archive: archive, Published: make([]dialect.Ref, 0, len(items))}
 	for _, it := range items {
-		published, failures, expired := &s.Published, &s.Failed, &s.Expired
+		published := &s.Published
+		failures := &s.Failed
+		expired := &s.Expired
 		if it.Parked() {
-			published, failures, expired = &s.PublishedParked, &s.FailedParked, &s.ExpiredParked
+			published = &s.PublishedParked
+			failures = &s.FailedParked
+			expired = &s.ExpiredParked
 		}
 		switch it.Outcome {
 		case window.Accepted:
@@ -94,7 +102,8 @@ func settlement(items []*window.Item, archive bool) dialect.Settlement {
 			*expired = append(*expired, it.Row.Ref())
 		case window.Shelved:
 			f := dialect.Failure{Ref: it.Row.Ref(), Attempts: it.Row.Attempts, Delay: it.Delay, Blocking: it.Row.KeyHash.Valid}
-			if f.Reason = cmp.Or(it.Row.LastReason, control.ShelfReason); it.Err != nil { // its batch has failed
+			f.Reason = cmp.Or(it.Row.LastReason, control.ShelfReason)
+			if it.Err != nil { // its batch has failed
 				f.Reason = reason(it.Err)
 			}
 			*failures = append(*failures, f)

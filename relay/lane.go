@@ -62,7 +62,9 @@ type hold struct {
 
 // want notes what a poll has seen in the lane.
 func (h *hold) want(c dialect.Candidate) {
-	h.ready.wanted, h.due.wanted, h.scheduled = true, h.due.wanted || c.Due, h.scheduled || c.Due
+	h.ready.wanted = true
+	h.due.wanted = h.due.wanted || c.Due
+	h.scheduled = h.scheduled || c.Due
 }
 
 // busy reports whether anything is under way in the lane.
@@ -74,7 +76,8 @@ func (h *hold) busy() bool {
 func (h *hold) prune() bool {
 	left := h.window.Prune()
 	if left {
-		h.last, h.passing = 0, true
+		h.last = 0
+		h.passing = true
 	}
 	return left
 }
@@ -82,5 +85,7 @@ func (h *hold) prune() bool {
 // close stops reads and calls. The lane is released once the calls under way are settled.
 func (h *hold) close() {
 	h.missed = h.missed || h.window.Waiting > 0 || h.ready.more || h.due.more || h.ready.wanted || h.feed.open
-	h.closed, h.halted, h.unread = true, false, false
+	h.closed = true
+	h.halted = false
+	h.unread = false
 }

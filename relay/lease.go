@@ -46,19 +46,24 @@ func (d *driver) claimOffers() {
 // claim begins a hold, and leases its lane. Stopping the relay does not cancel the query, because a
 // canceled claim might still commit and block the lane for a whole lease.
 func (d *driver) claim(c dialect.Candidate) {
-	r, l, began := d.relay, &d.relay.lanes[c.Lane], d.now
+	r := d.relay
+	l := &d.relay.lanes[c.Lane]
+	began := d.now
 	lease := dialect.Lease{Lane: c.Lane, Owner: d.cfg.Owner}
 	h := &hold{lane: l, tenure: tenure{lease: lease, leasing: true}, reader: reader{unread: true}, turn: turn{behind: d.now}}
 	h.publishing, h.cancel = context.WithCancelCause(d.publish)
 	h.want(c)
 	if c.Owned && c.Epoch != l.claimedAt {
-		h.ready.inherited, h.due.inherited = true, c.Due
+		h.ready.inherited = true
+		h.due.inherited = c.Due
 	}
 	l.pins.expire(d.now)
-	l.hold, d.holds = h, append(d.holds, h)
+	l.hold = h
+	d.holds = append(d.holds, h)
 	var ok bool
 	d.query(d.work, "claim", func(ctx context.Context) (err error) {
-		if lease.Epoch, ok, err = r.store.Claim(ctx, r.db, lease.Lane, lease.Owner, d.cfg.Lease); ok && err == nil {
+		lease.Epoch, ok, err = r.store.Claim(ctx, r.db, lease.Lane, lease.Owner, d.cfg.Lease)
+		if ok && err == nil {
 			r.observe(Claimed{Lane: lease.Lane, Epoch: lease.Epoch})
 		}
 		return err
@@ -71,8 +76,13 @@ func (d *driver) claim(c dialect.Candidate) {
 		if lease.Epoch <= l.claimedAt { // the database has lost an earlier claim
 			r.failover.Store(true)
 		}
-		h.leasing, h.leased, h.lease, l.changed, l.claimedAt = false, true, lease, true, lease.Epoch
-		h.since, h.turn.behind = began, d.now
+		h.leasing = false
+		h.leased = true
+		h.lease = lease
+		l.changed = true
+		l.claimedAt = lease.Epoch
+		h.since = began
+		h.turn.behind = d.now
 		l.dueLast = lease.Epoch%2 == 1 // a turn may last for only one call, so ready and due messages go first by turns
 		d.noteRenewal(h, began)
 		d.doubt(h)
@@ -82,7 +92,8 @@ func (d *driver) claim(c dialect.Candidate) {
 // noteRenewal records a renewal that was requested at began.
 func (d *driver) noteRenewal(h *hold, began time.Time) {
 	if until := began.Add(d.cfg.Lease); until.After(h.until) {
-		h.until, h.renewAt = until, began.Add(d.cfg.Lease/3)
+		h.until = until
+		h.renewAt = began.Add(d.cfg.Lease / 3)
 	}
 }
 
@@ -102,24 +113,30 @@ func (d *driver) keepLease(h *hold) {
 	if h.leasing || h.closed && !h.busy() || !d.reached(h.renewAt) {
 		return
 	}
-	r, began, most := d.relay, d.now, d.cfg.Lease/3 // a short timeout leaves time to reconnect
+	r := d.relay
+	began := d.now
+	most := d.cfg.Lease / 3 // a short timeout leaves time to reconnect
 	if left := h.until.Sub(began); left > 0 {
 		most = min(most, left/2) // leave time for another try
 	}
 	h.leasing = true
-	ok, settling, queued := false, h.settling, false
+	ok := false
+	settling := h.settling
+	queued := false
 	d.query(d.work, "extend", func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, most)
 		defer cancel()
 		ok, err = r.store.Extend(ctx, r.db, h.lease, d.cfg.Lease)
 		// The renewal may time out waiting for our own settle's lock. That is no failure: the settle
 		// renews the lease too.
-		if queued = settling && (r.classify(err) == dialect.Conflict || batchsize.OverLimit(ctx, r.store, err)); queued {
+		queued = settling && (r.classify(err) == dialect.Conflict || batchsize.OverLimit(ctx, r.store, err))
+		if queued {
 			return nil
 		}
 		return err
 	}, func(err error) {
-		switch h.leasing = false; {
+		h.leasing = false
+		switch {
 		case err != nil, queued:
 			h.renewAt = d.now.Add(d.cfg.Lease / 10)
 		case ok:
@@ -141,9 +158,12 @@ func (d *driver) lose(h *hold) {
 // release gives up a lane that has nothing under way. If the query fails, the lease expires or
 // this relay claims the lane again.
 func (d *driver) release(h *hold) {
-	r, lease := d.relay, h.lease
+	r := d.relay
+	lease := h.lease
 	h.close()
-	h.leasing, h.leased, h.turn.behind = true, false, time.Time{}
+	h.leasing = true
+	h.leased = false
+	h.turn.behind = time.Time{}
 	d.query(d.work, "release", func(ctx context.Context) error {
 		defer h.trail.Erase(ctx)
 		if h.lost {
@@ -158,7 +178,8 @@ func (d *driver) release(h *hold) {
 		return err
 	}, func(error) {
 		d.drop(h)
-		if h.lane.changed = true; h.missed && !d.now.Before(h.lane.rest) {
+		h.lane.changed = true
+		if h.missed && !d.now.Before(h.lane.rest) {
 			d.pollNow()
 		}
 	})
@@ -166,7 +187,8 @@ func (d *driver) release(h *hold) {
 
 func (d *driver) drop(h *hold) {
 	h.cancel(nil)
-	h.lane.hold, d.holds = nil, slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h })
+	h.lane.hold = nil
+	d.holds = slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h })
 }
 
 // restLane pauses a lane, for longer each time, so that the relay does not spin on it.

@@ -213,7 +213,8 @@ func (l *Log) failed(message, op string, err error, args ...any) {
 	k := lineKind{slog.LevelWarn, message, inOutage}
 	switch l.classify(err) {
 	case dialect.Other, dialect.Missing, dialect.Duplicate:
-		if k.level = slog.LevelError; op != "poll" {
+		k.level = slog.LevelError
+		if op != "poll" {
 			k.detail = op
 		}
 	case dialect.Conflict:
@@ -223,7 +224,8 @@ func (l *Log) failed(message, op string, err error, args ...any) {
 	// Exceeding the server's limit is no outage, since the server has answered. Exclude our own
 	// deadline, which may cause the same error code.
 	if batchsize.OverLimit(context.Background(), l.store, err) && !errors.Is(err, context.DeadlineExceeded) {
-		k.message, k.detail = "database operation is over the server's limit", op
+		k.message = "database operation is over the server's limit"
+		k.detail = op
 	}
 	if errors.Is(err, pool.ErrFull) {
 		k = lineKind{slog.LevelWarn, "the pool had no free connection", ""}

@@ -52,7 +52,8 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 	}
 	c.End(d.now)
 	h.calls = slices.DeleteFunc(h.calls, func(other *call) bool { return other == c })
-	h.active, d.answered = d.now, d.now
+	h.active = d.now
+	d.answered = d.now
 	h.ready.wanted = h.ready.wanted || h.passing && w.Waiting == 0
 	if !c.Flow.Class.Failing(d.now) { // otherwise let other relays find new messages first
 		d.pollSoon()
@@ -61,7 +62,9 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 
 // fail sets the outcome of a message that the broker has not accepted. Only the error decides what that costs.
 func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
-	f, away, timeout := it.Flow, IsUnavailable(err), errors.Is(err, errPublishTimeout)
+	f := it.Flow
+	away := IsUnavailable(err)
+	timeout := errors.Is(err, errPublishTimeout)
 	delay, postponed := later(err)
 	switch {
 	case IsPermanent(err):
@@ -100,8 +103,10 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 
 // spend counts a failed attempt, and schedules a retry or makes the message dead.
 func (d *driver) spend(h *hold, it *window.Item, err error) {
-	attempt, rules := it.Row.Attempts+1, d.cfg.rules(it.Flow.Class)
-	it.Counted, it.Err = true, err
+	attempt := it.Row.Attempts + 1
+	rules := d.cfg.rules(it.Flow.Class)
+	it.Counted = true
+	it.Err = err
 	switch {
 	case !IsPermanent(err) && attempt < rules.MaxAttempts:
 		delay := d.relay.dice.Retry(attempt, rules.RetryMin, rules.RetryMax)
@@ -122,7 +127,9 @@ func (d *driver) park(h *hold, it *window.Item, err error, delay time.Duration) 
 		delay = max(0, min(delay, d.relay.clock.local(end).Sub(d.now)))
 	}
 	delay = min(delay, dialect.MaxDelay)
-	it.Err, it.Delay, it.Due = err, delay, d.now.Add(delay)
+	it.Err = err
+	it.Delay = delay
+	it.Due = d.now.Add(delay)
 	h.window.Finish(it, window.Failed)
 }
 

@@ -29,7 +29,8 @@ func (d *driver) countTokens() {
 		}
 		for _, q := range h.window.Queues() {
 			for _, p := range q.Gate.Paces() {
-				if p.Wanted = p.Wanted || q.Len() > 0; q.Kind == window.Retry && q.Len() > 0 && !d.reached(q.Front().Read.Add(linger)) {
+				p.Wanted = p.Wanted || q.Len() > 0
+				if q.Kind == window.Retry && q.Len() > 0 && !d.reached(q.Front().Read.Add(linger)) {
 					p.Promised += q.Len()
 				}
 			}
@@ -47,11 +48,13 @@ func (d *driver) book() {
 }
 
 func (d *driver) bookLot(p *gate.Pace) {
-	r, length := d.relay, p.Book()
+	r := d.relay
+	length := p.Book()
 	var at time.Time
 	var ok bool
 	d.query(d.stop, "pace", func(ctx context.Context) (err error) {
-		if err = r.syncClock(ctx); err == nil {
+		err = r.syncClock(ctx)
+		if err == nil {
 			at, ok, err = control.Book(ctx, r.controller, r.db, p.Shelf, length, r.clock.now)
 		}
 		return err

@@ -51,7 +51,8 @@ func (p *pins) skip(now time.Time, items []window.Item, known window.Known) (res
 	}
 	var skipped window.Load
 	rest = slices.DeleteFunc(items, func(it window.Item) bool {
-		ref, key := it.Row.Ref(), it.Row.KeyHash
+		ref := it.Row.Ref()
+		key := it.Row.KeyHash
 		skips := known.Rows[ref] || now.Before(p.rows[ref].until) || key.Valid && (known.Keys[key.V] || now.Before(p.keys[key.V]))
 		if skips {
 			skipped = skipped.Plus(it.Load())
@@ -71,9 +72,11 @@ func (p *pins) published(row *dialect.Row) bool { return !p.none() && p.rows[row
 // add pins a group of items from units, and reports whether it was not pinned before.
 func (p *pins) add(now time.Time, unit []*window.Item) bool {
 	if p.none() {
-		p.rows, p.keys = make(map[dialect.Ref]pin), make(map[int64]time.Time)
+		p.rows = make(map[dialect.Ref]pin)
+		p.keys = make(map[int64]time.Time)
 	}
-	first, until := unit[0], now.Add(pinFor)
+	first := unit[0]
+	until := now.Add(pinFor)
 	_, known := p.rows[first.Row.Ref()]
 	if first.HoldsKey() {
 		p.keys[first.Row.KeyHash.V] = until
@@ -95,7 +98,8 @@ func (p *pins) remove(row *dialect.Row) {
 func (p *pins) expire(now time.Time) {
 	long := now.Add(-time.Hour)
 	maps.DeleteFunc(p.keys, func(_ int64, until time.Time) bool { return until.Before(long) })
-	if maps.DeleteFunc(p.rows, func(_ dialect.Ref, r pin) bool { return r.until.Before(long) }); p.none() {
+	maps.DeleteFunc(p.rows, func(_ dialect.Ref, r pin) bool { return r.until.Before(long) })
+	if p.none() {
 		*p = pins{}
 	}
 }

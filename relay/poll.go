@@ -39,7 +39,8 @@ func (d *driver) pollNow() {
 // pollSoon brings the next poll forward, since activity suggests that more work is coming.
 func (d *driver) pollSoon() {
 	p := &d.polls
-	p.pause, p.clean = d.cfg.PollMin, false
+	p.pause = d.cfg.PollMin
+	p.clean = false
 	if soon := d.now.Add(p.pause); soon.Before(p.next) && d.enough == nil {
 		p.next = soon
 	}
@@ -64,11 +65,13 @@ func (d *driver) poll() {
 	if d.draining() {
 		p.calm = p.last.Add(min(d.cfg.PollMax, patienceMost))
 	}
-	if d.endIfDone(); d.ending || p.running || !p.hurried && (!d.reached(p.next) || !d.reached(p.calm)) {
+	d.endIfDone()
+	if d.ending || p.running || !p.hurried && (!d.reached(p.next) || !d.reached(p.calm)) {
 		return
 	}
 	wait := d.relay.dice.Jitter(p.pause)
-	p.hurried, p.pause = false, min(2*p.pause, d.cfg.PollMax)
+	p.hurried = false
+	p.pause = min(2*p.pause, d.cfg.PollMax)
 	if d.enough != nil {
 		wait = max(wait, d.cfg.PollMax/2) // the caller of Drain reports new work
 	}
@@ -105,8 +108,13 @@ func (d *driver) holdsAll() bool {
 }
 
 func (d *driver) startPoll() {
-	r, p, began := d.relay, &d.polls, d.now
-	p.running, p.last, p.clean, p.checked = true, began, d.idle(), false
+	r := d.relay
+	p := &d.polls
+	began := d.now
+	p.running = true
+	p.last = began
+	p.clean = d.idle()
+	p.checked = false
 	for i := range r.lanes {
 		r.lanes[i].changed = false
 	}
@@ -126,12 +134,14 @@ func (d *driver) startPoll() {
 		return err
 	}, func(err error) {
 		if err != nil {
-			found, l.survey = nil, false
+			found = nil
+			l.survey = false
 		}
 		if took := d.now.Sub(began); took >= searchSlow && len(found) == 0 && len(d.holds) == 0 {
 			p.calm = d.now.Add(min(searchShare*took, patienceMost))
 		}
-		p.running, p.offers = false, slices.DeleteFunc(found, func(c dialect.Candidate) bool { return !d.noteCandidate(c) })
+		p.running = false
+		p.offers = slices.DeleteFunc(found, func(c dialect.Candidate) bool { return !d.noteCandidate(c) })
 		d.looked(l)
 		if isRefusal(err) {
 			d.refuse(err)
@@ -151,13 +161,15 @@ func (d *driver) noteCandidate(c dialect.Candidate) bool {
 		return false // the schema has changed, which the next check reports
 	}
 	l := &d.relay.lanes[c.Lane]
-	h, stale := l.hold, l.changed
+	h := l.hold
+	stale := l.changed
 	switch {
 	case h == nil && stale:
 		d.pollNow()
 	case h == nil:
 		if l.freeSince.IsZero() || l.freeAt != c.Epoch {
-			l.freeSince, l.freeAt = d.now, c.Epoch
+			l.freeSince = d.now
+			l.freeAt = c.Epoch
 		}
 		return true
 	case h.closed:
@@ -166,7 +178,8 @@ func (d *driver) noteCandidate(c dialect.Candidate) bool {
 		d.lose(h) // another relay claimed the lane, or a failover lost our claim
 		h.missed = true
 	default:
-		if h.want(c); c.Due && d.inTrouble(h) {
+		h.want(c)
+		if c.Due && d.inTrouble(h) {
 			h.active = d.now // keep the lane: after a release, the next poll would find it again
 		}
 	}
@@ -180,7 +193,8 @@ func (d *driver) idle() bool {
 
 // endIfDone ends a Drain, or a run with Config.UntilEmpty, once a poll has found nothing to do.
 func (d *driver) endIfDone() {
-	r, p := d.relay, &d.polls
+	r := d.relay
+	p := &d.polls
 	switch {
 	case d.enough == nil && !d.cfg.UntilEmpty, p.running, p.hurried, !d.idle():
 	case !p.clean:

@@ -37,7 +37,8 @@ func (r *Relay) purgeOnce(ctx context.Context, started time.Time) {
 		for more := true; more; more = more && time.Since(began) < r.cfg.PurgeEvery/2 {
 			if err := size.Do(ctx, r.store, purgeBatch, func(limit int) error {
 				n, err := batch(ctx, r.db, age, limit)
-				total, more = total+n, err == nil && n >= limit
+				total = total + n
+				more = err == nil && n >= limit
 				return err
 			}); err != nil {
 				r.erred(ctx, op, err)

@@ -49,7 +49,8 @@ type source struct {
 // traffic share one read.
 func (d *driver) read() {
 	var round, alone []*hold
-	share, free := d.share(), d.relay.budget
+	share := d.share()
+	free := d.relay.budget
 	for _, h := range d.holds {
 		free = free.Minus(h.window.Load).Minus(h.reserved)
 	}
@@ -59,9 +60,11 @@ func (d *driver) read() {
 		}
 		before := h.window.Load
 		room := d.makeRoom(h, share)
-		switch free = free.Plus(before.Minus(h.window.Load)); {
+		free = free.Plus(before.Minus(h.window.Load))
+		switch {
 		case !room:
-			h.ready.more, h.due.more = h.ready.more || h.ready.wanted, h.due.more || h.due.wanted
+			h.ready.more = h.ready.more || h.ready.wanted
+			h.due.more = h.due.more || h.due.wanted
 		case !h.trickle || d.wantsDue(h):
 			alone = append(alone, h)
 		case d.reached(d.roundAt):
@@ -69,7 +72,8 @@ func (d *driver) read() {
 		}
 	}
 	n := int(max(0, min(int64(len(round)), int64(free.Rows), free.Bytes)))
-	if d.short = n < len(round); n > 0 {
+	d.short = n < len(round)
+	if n > 0 {
 		each := d.relay.fitting(d.relay.batch.Part(4)).AtMost(window.Load{Rows: free.Rows / n, Bytes: free.Bytes / int64(n)})
 		free = free.Minus(window.Load{Rows: n * each.Rows, Bytes: int64(n) * each.Bytes})
 		d.readRound(round[:n], each)
@@ -80,17 +84,20 @@ func (d *driver) read() {
 			d.short = true
 			continue
 		}
-		h.reading, h.reserved = true, d.relay.fitting(want.AtMost(free))
+		h.reading = true
+		h.reserved = d.relay.fitting(want.AtMost(free))
 		free = free.Minus(h.reserved)
 		// Due and ready messages take turns.
-		if h.lane.dueLast = d.wantsDue(h) && (!h.lane.dueLast || !d.wantsReady(h)); h.lane.dueLast {
+		h.lane.dueLast = d.wantsDue(h) && (!h.lane.dueLast || !d.wantsReady(h))
+		if h.lane.dueLast {
 			d.readDue(h)
 		} else {
 			d.readReady(h)
 		}
 	}
 	// A read under way may give its part of the budget back.
-	if d.short = d.short && !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.reading }); d.short {
+	d.short = d.short && !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.reading })
+	if d.short {
 		d.reclaim(share.Part(2))
 	}
 }
@@ -110,7 +117,9 @@ type reading struct {
 
 // begin notes the state before a read.
 func (d *driver) begin(h *hold, s *source, mark floors.Mark) *reading {
-	s.wanted, h.unread, h.urgent = false, false, h.ready.more || s == &h.due
+	s.wanted = false
+	h.unread = false
+	h.urgent = h.ready.more || s == &h.due
 	r := &reading{hold: h, began: d.now, known: h.window.Known(s == &h.due), mark: mark, rows: h.reserved.Rows}
 	if r.known.Empty() {
 		r.items = h.items[:0]
@@ -141,14 +150,17 @@ func (d *driver) readReady(h *hold) {
 		d.readHorizon(true)
 	}
 	r := d.begin(h, &h.ready, relay.floors.ForRead())
-	limit, full := r.limit(), false
-	limit.Server, h.passing = r.mark.Server, len(limit.Except) > 0
+	limit := r.limit()
+	full := false
+	limit.Server = r.mark.Server
+	h.passing = len(limit.Except) > 0
 	d.query(h.publishing, "read ready", func(ctx context.Context) error {
 		rows, err := relay.store.Ready(ctx, relay.db, h.lease.Lane, r.mark.Of(h.lease.Lane), limit)
 		full = r.fetched(rows, limit)
 		return cmp.Or(relay.shrink(ctx, r.rows, err), relay.readDeadlines(ctx, r.items))
 	}, func(err error) {
-		if h.starved = d.add(r, &h.ready, full, err) == 0 && len(limit.Except) > 0; h.starved {
+		h.starved = d.add(r, &h.ready, full, err) == 0 && len(limit.Except) > 0
+		if h.starved {
 			h.readyAt = d.now.Add(min(readShare*d.now.Sub(r.began), patienceMost))
 		}
 		h.trickle = relay.rounder != nil && err == nil && !h.ready.more && len(limit.Except) == 0 && h.lane.pins.none()
@@ -157,13 +169,19 @@ func (d *driver) readReady(h *hold) {
 
 // readRound reads several lanes with one statement.
 func (d *driver) readRound(holds []*hold, each window.Load) {
-	relay, mark, began := d.relay, d.relay.floors.ForRead(), d.now
+	relay := d.relay
+	mark := d.relay.floors.ForRead()
+	began := d.now
 	round := dialect.Round{Floors: mark.Floors, Rows: each.Rows, Bytes: each.Bytes}
 	readings := make(map[int]*reading, len(holds))
 	for _, h := range holds {
-		h.reading, h.reserved, h.passing, h.starved = true, each, false, false
+		h.reading = true
+		h.reserved = each
+		h.passing = false
+		h.starved = false
 		readings[h.lease.Lane] = d.begin(h, &h.ready, mark)
-		round.Lanes, round.Skip = append(round.Lanes, h.lease.Lane), h.window.AppendReady(round.Skip)
+		round.Lanes = append(round.Lanes, h.lease.Lane)
+		round.Skip = h.window.AppendReady(round.Skip)
 	}
 	var more []int
 	d.roundAt = began.Add(patienceMost) // the next round waits for this one, but at most this long
@@ -195,14 +213,18 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 
 // add puts the result of a read into the window, and returns the number of new messages.
 func (d *driver) add(r *reading, s *source, full bool, err error) int {
-	h, most := r.hold, r.hold.reserved
-	h.reading, h.reserved, s.more = false, window.Load{}, false
+	h := r.hold
+	most := r.hold.reserved
+	h.reading = false
+	h.reserved = window.Load{}
+	s.more = false
 	switch {
 	case h.closed:
 		return 0
 	case errors.Is(err, errTooLarge), err == nil && !d.relay.floors.Valid(r.mark, h.lease.Lane):
 		// The read does not count. If it was the lane's first, the lane must not look empty until the next begins.
-		s.wanted, h.unread = true, h.lastRead.IsZero()
+		s.wanted = true
+		h.unread = h.lastRead.IsZero()
 		return 0
 	case err != nil:
 		d.restLane(h, restMost)
@@ -222,11 +244,14 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 	for i := range items {
 		it := &items[i]
 		if !sum.Below(most) { // fewer rows were skipped than expected, so drop the excess
-			items, full, further = items[:i], true, true
+			items = items[:i]
+			full = true
+			further = true
 			break
 		}
 		sum = sum.Plus(it.Load())
-		it.Flow, it.Due = d.classOf(&it.Row).Flow(it.Parked()), r.began.Add(-it.Row.Overdue)
+		it.Flow = d.classOf(&it.Row).Flow(it.Parked())
+		it.Due = r.began.Add(-it.Row.Overdue)
 		it.Gate = d.relay.gates.Of(it.Row.Topic, it.Row.Type)
 		_, it.Unwanted = r.hidden[it.TopicType()]
 		d.watch(h, it)
@@ -235,18 +260,24 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 			it.Outcome = window.Accepted
 		}
 	}
-	s.more, s.inherited = full && further, false
-	if s.wanted = s.wanted || s.more; len(items) == 0 {
+	s.more = full && further
+	s.inherited = false
+	s.wanted = s.wanted || s.more
+	if len(items) == 0 {
 		return 0
 	}
 	if r.known.Empty() {
 		h.items = r.items
 		if s == &h.ready {
-			h.last, h.mark = items[len(items)-1].Row.Seq, r.mark
+			h.last = items[len(items)-1].Row.Seq
+			h.mark = r.mark
 		}
 	}
 	h.window.Add(items)
-	h.lane.failures, h.active, h.lastRead, h.staleAt = 0, d.now, d.now, d.now.Add(patience)
+	h.lane.failures = 0
+	h.active = d.now
+	h.lastRead = d.now
+	h.staleAt = d.now.Add(patience)
 	return len(items)
 }
 

@@ -79,7 +79,8 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	}
 	if p, ok := p.(Retrier); ok {
 		attempts, most := p.RetryDefaults()
-		cfg.MaxAttempts, cfg.RetryMax = cmp.Or(cfg.MaxAttempts, attempts), cmp.Or(cfg.RetryMax, most)
+		cfg.MaxAttempts = cmp.Or(cfg.MaxAttempts, attempts)
+		cfg.RetryMax = cmp.Or(cfg.RetryMax, most)
 	}
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -112,7 +113,8 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	destination := func(string) string { return "" }
 	r.gates = gate.New(func(string) string { return cfg.Destination })
 	if p, ok := p.(Destinations); ok {
-		destination, r.gates = p.Destination, gate.New(p.Destination)
+		destination = p.Destination
+		r.gates = gate.New(p.Destination)
 	}
 	r.classes = class.New(class.Config{Calls: calls, Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Destination: destination, Report: r.reportPause})
 	return r, nil
@@ -131,10 +133,12 @@ func (r *Relay) setLimits() (calls int) {
 	r.budget = window.Load{Rows: r.batch.Rows * workers, Bytes: r.batch.Bytes * int64(workers)}
 	r.concurrency = min(r.cfg.PublishConcurrency, r.batch.Rows)
 	calls = workers * r.concurrency
-	r.abandoned.most, r.sessions = max(4*calls, 64), make(chan struct{}, 2*workers+8)
+	r.abandoned.most = max(4*calls, 64)
+	r.sessions = make(chan struct{}, 2*workers+8)
 	if r.ordered {
 		// The publisher may queue a lane's calls, so leave some to other lanes.
-		calls, r.concurrency = workers, min(r.concurrency, workers, max(2, workers/2))
+		calls = workers
+		r.concurrency = min(r.concurrency, workers, max(2, workers/2))
 	}
 	return calls
 }

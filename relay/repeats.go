@@ -36,9 +36,11 @@ type repeated struct {
 func (r *repeats) add(k lineKind, args ...any) (first bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	line, level := repeated{k, 0, args}, k.level
+	line := repeated{k, 0, args}
+	level := k.level
 	if i := slices.IndexFunc(r.lines, func(l repeated) bool { return l.lineKind == k }); i >= 0 {
-		line.count, level = r.lines[i].count+1, slog.LevelDebug
+		line.count = r.lines[i].count + 1
+		level = slog.LevelDebug
 		r.lines = slices.Delete(r.lines, i, i+1)
 	} else if len(r.lines) == 0 {
 		r.began = time.Now()
@@ -58,13 +60,15 @@ func (r *repeats) report(e Event) {
 	due := e == nil
 	switch e.(type) {
 	case Started, Stopping:
-		r.stopping, due = e == Stopping{}, true
+		r.stopping = e == Stopping{}
+		due = true
 	case Released, LeaseLost, Erred:
 		due = r.stopping
 	}
 	if len(r.lines) > 0 && time.Since(r.began) >= time.Minute {
 		r.lines = slices.DeleteFunc(r.lines, func(l repeated) bool { return l.count == 0 })
-		r.began, due = time.Now(), true
+		r.began = time.Now()
+		due = true
 	}
 	if due {
 		r.flush()
@@ -74,7 +78,8 @@ func (r *repeats) report(e Event) {
 func (r *repeats) flush() {
 	for i, l := range r.lines {
 		if l.count > 0 {
-			if r.lines[i].count = 0; l.detail == inOutage {
+			r.lines[i].count = 0
+			if l.detail == inOutage {
 				l.message = "database is still failing"
 			}
 			r.log.Log(context.Background(), l.level, l.message, append([]any{"repeats", l.count}, l.args...)...)
@@ -101,8 +106,10 @@ func (o *outage) fail(op string) []any {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	inTurn := slices.Contains([]string{"claim", "surface", "read due", "read ready", "settle"}, op)
-	if o.failures++; o.failures == 1 {
-		o.began, o.inTurn = time.Now(), inTurn
+	o.failures++
+	if o.failures == 1 {
+		o.began = time.Now()
+		o.inTurn = inTurn
 		return nil
 	}
 	o.inTurn = inTurn || o.inTurn && op != "poll"
@@ -114,7 +121,8 @@ func (o *outage) succeed(settle bool) (args []any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.failures > 0 && (settle || !o.inTurn) {
-		args, o.failures = []any{"after", time.Since(o.began).Round(time.Millisecond), "failures", o.failures}, 0
+		args = []any{"after", time.Since(o.began).Round(time.Millisecond), "failures", o.failures}
+		o.failures = 0
 	}
 	return args
 }

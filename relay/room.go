@@ -23,7 +23,8 @@ func (d *driver) share() window.Load {
 // makeRoom reports whether the lane may read now. A lane with a backlog normally waits until its window is empty. If
 // calls are slow, makeRoom drops the messages that wait behind them from the window, so that other keys can be read.
 func (d *driver) makeRoom(h *hold, share window.Load) bool {
-	w, half := &h.window, share.Part(2)
+	w := &h.window
+	half := share.Part(2)
 	if w.Load.Rows == 0 || !h.ready.more && !h.due.more && w.Load.Below(half) {
 		return true
 	}

@@ -103,7 +103,8 @@ func (d *driver) reassure(began time.Time, err error) {
 	}
 	for _, h := range d.holds {
 		if !h.doubted.IsZero() && !began.Before(h.doubted) {
-			if h.doubted = (time.Time{}); err != nil {
+			h.doubted = (time.Time{})
+			if err != nil {
 				h.close()
 			}
 		}
@@ -112,8 +113,10 @@ func (d *driver) reassure(began time.Time, err error) {
 
 // follow applies the rules, also to the messages in the windows.
 func (d *driver) follow(rules []control.Rule) {
-	r, now := d.relay, d.relay.clock.now()
-	r.ruling.rules, r.ruling.followed = rules, d.now
+	r := d.relay
+	now := d.relay.clock.now()
+	r.ruling.rules = rules
+	r.ruling.followed = d.now
 	r.gates.Update(rules, now)
 	r.ruling.halted.Store(r.gates.Halted())
 	for _, h := range d.holds {
@@ -138,7 +141,8 @@ func (d *driver) followHalt(h *hold) {
 		h.close()
 		h.halted = true
 	case !halted && h.halted && len(h.calls) > 0 && !h.reading: // a read from before the close would skip what has left the window
-		h.closed, h.halted = false, false
+		h.closed = false
+		h.halted = false
 		d.pollNow()
 	}
 }
@@ -156,7 +160,8 @@ func (d *driver) endPauses() {
 // confirm tells operators which rules the relay follows, once its calls with paused messages have ended. Delivery
 // does not depend on that, so its failures are not [Erred] events.
 func (d *driver) confirm() {
-	r, c := d.relay, &d.relay.ruling
+	r := d.relay
+	c := &d.relay.ruling
 	stamp := c.state().Stamp()
 	noRules := len(c.rules) == 0
 	current := c.confirmed != nil && *c.confirmed == stamp
@@ -175,8 +180,11 @@ func (d *driver) confirm() {
 			return control.Confirm(ctx, r.controller, r.roster, r.db, d.cfg.Owner, f)
 		})
 		return func() {
-			if c.confirming = false; err == nil {
-				c.confirmed, c.failures, c.renewAt = &f.Stamp, 0, d.now.Add(recheckEvery)
+			c.confirming = false
+			if err == nil {
+				c.confirmed = &f.Stamp
+				c.failures = 0
+				c.renewAt = d.now.Add(recheckEvery)
 				return
 			}
 			c.failures++

@@ -32,7 +32,8 @@ func (d *driver) send() {
 		for i := 0; i < len(h.window.Queues()); i++ { // an outcome may add a queue
 			d.moveAside(h, h.window.Queues()[i])
 		}
-		if h.prune(); h.window.Waiting < waiting {
+		h.prune()
+		if h.window.Waiting < waiting {
 			d.wake = d.now // step again, since another message is now first in its queue or key
 		}
 	}
@@ -53,7 +54,8 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 				return h, q
 			}
 			if next == nil || q.Flow == next.Flow && d.overtime(h) < d.overtime(lane) {
-				lane, next = h, q
+				lane = h
+				next = q
 			}
 		}
 	}
@@ -104,7 +106,8 @@ func (d *driver) flowHasRoom(h *hold, q *window.Queue) bool {
 // same keys, and messages of other classes. It mixes only flows that have not just failed.
 func (d *driver) pick(h *hold, q *window.Queue) []*window.Item {
 	allowed := q.Gate.Allows(q.Front().Parked())
-	r, n := d.relay, min(d.cfg.PublishSize, allowed)
+	r := d.relay
+	n := min(d.cfg.PublishSize, allowed)
 	switch {
 	case q.Flow.Class.Rules != nil:
 		return d.pickBatch(&h.window, q, min(q.Flow.Class.Rules.Batch, allowed))
@@ -130,11 +133,14 @@ func (d *driver) pick(h *hold, q *window.Queue) []*window.Item {
 
 // publishCall starts a call of the publisher in the background, and moves its lane and queue to the end of the line.
 func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *call {
-	r, c := d.relay, &call{q.Flow.Begin(d.now), items}
-	h.calls, h.turn.called = append(h.calls, c), true
+	r := d.relay
+	c := &call{q.Flow.Begin(d.now), items}
+	h.calls = append(h.calls, c)
+	h.turn.called = true
 	h.window.Served(q)
 	h.feed.barren = h.feed.barren && q.Kind == window.Ready
-	if q.Gate.Spend(len(items)); q.Gate.MaxAge() > 0 {
+	q.Gate.Spend(len(items))
+	if q.Gate.MaxAge() > 0 {
 		for _, it := range items {
 			it.Deadline = deadline(it)
 		}
@@ -154,7 +160,8 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 		messages := make([]Message, len(items))
 		for i, it := range items {
 			messages[i] = message(h.lease, it)
-			messages[i].Source, messages[i].Prefix = r.cfg.Source, r.cfg.Prefix
+			messages[i].Source = r.cfg.Source
+			messages[i].Prefix = r.cfg.Prefix
 		}
 		note := r.checkHashes(items, messages)
 		if !r.storeMarks(h.publishing, h.lease, marks) {

@@ -18,7 +18,8 @@ import (
 // other lanes share one transaction per period.
 func (d *driver) settle() {
 	var round []*hold
-	due, every := false, d.cfg.settleEvery()
+	due := false
+	every := d.cfg.settleEvery()
 	for _, h := range d.holds {
 		if h.window.Outcomes == 0 || h.settling {
 			continue
@@ -26,13 +27,15 @@ func (d *driver) settle() {
 		if h.outcome.IsZero() {
 			h.outcome = d.now
 		}
-		finished, backlog := h.window.Waiting == 0, h.ready.more || h.due.more
+		finished := h.window.Waiting == 0
+		backlog := h.ready.more || h.due.more
 		switch {
 		case h.lost, d.search.call != nil, finished && (backlog || h.closed || d.ending || d.short || h.urgent),
 			d.short && d.reached(h.outcome.Add(patience)), backlog && d.reached(h.outcome.Add(every)):
 			d.settleLane(h, h.collect())
 		case !backlog:
-			round, due = append(round, h), due || finished || d.reached(h.outcome.Add(every))
+			round = append(round, h)
+			due = due || finished || d.reached(h.outcome.Add(every))
 		}
 	}
 	if due && d.reached(d.settleAt) {
@@ -42,14 +45,16 @@ func (d *driver) settle() {
 }
 
 func (h *hold) collect() []*window.Item {
-	h.settling, h.outcome = true, time.Time{}
+	h.settling = true
+	h.outcome = time.Time{}
 	return h.window.Collect()
 }
 
 // settleRound settles, in one transaction, the lanes whose outcomes are all published ready messages.
 // Other lanes, and lanes that the transaction skips, are settled one by one.
 func (d *driver) settleRound(holds []*hold) {
-	r, began := d.relay, d.now
+	r := d.relay
+	began := d.now
 	var lanes []dialect.Delivered
 	var trails []*trail.Trail
 	shared := make(map[*hold][]*window.Item)
@@ -60,7 +65,8 @@ func (d *driver) settleRound(holds []*hold) {
 			d.settleLane(h, items)
 			return true
 		}
-		lanes, shared[h] = append(lanes, dialect.Delivered{Lease: h.lease, Rows: rows}), items
+		lanes = append(lanes, dialect.Delivered{Lease: h.lease, Rows: rows})
+		shared[h] = items
 		trails = append(trails, h.trail)
 		return false
 	})
@@ -98,7 +104,8 @@ func (d *driver) settleLane(h *hold, items []*window.Item) {
 	}
 	d.start(func() func() {
 		s.began = time.Now()
-		if s.err = s.store(d.work, items); !s.renewed.IsZero() {
+		s.err = s.store(d.work, items)
+		if !s.renewed.IsZero() {
 			d.relay.announceSettled(h.lease, s.stored, time.Since(s.began))
 		}
 		return func() { d.settled(h, items, s) }
@@ -107,14 +114,17 @@ func (d *driver) settleLane(h *hold, items []*window.Item) {
 
 // settled takes the items of a finished settle out of the window.
 func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
-	h.settling, h.published, h.lane.unkept = false, h.published+accepted(s.stored), s.unkept
+	h.settling = false
+	h.published = h.published + accepted(s.stored)
+	h.lane.unkept = s.unkept
 	if s.err != nil {
 		h.unsettled += accepted(items) - accepted(s.stored)
 		d.lose(h)
 	} else if !s.renewed.IsZero() {
 		d.noteRenewal(h, s.renewed)
 	}
-	r, pins := d.relay, &h.lane.pins
+	r := d.relay
+	pins := &h.lane.pins
 	for _, it := range s.stored {
 		pins.remove(&it.Row)
 		if _, postponed := later(it.Err); it.Outcome == window.Failed && !it.Counted && !postponed { // the database counts its delay from the settle
@@ -132,7 +142,8 @@ func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 		h.due.wanted = h.due.wanted || it.Parked() && it.Row.KeyHash.Valid && it.Outcome != window.Failed // the key's next held message may be due now
 	}
 	for _, unit := range s.refused {
-		if h.trickle = false; pins.add(d.now, unit) {
+		h.trickle = false
+		if pins.add(d.now, unit) {
 			r.observe(Pinned{Message: message(h.lease, unit[0]), Published: unit[0].Outcome == window.Accepted, Err: s.refusal})
 		}
 	}
@@ -146,7 +157,8 @@ func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 
 // announceSettled reports stored outcomes to the observer.
 func (r *Relay) announceSettled(lease dialect.Lease, items []*window.Item, took time.Duration) {
-	now, e := time.Now(), Settled{Lane: lease.Lane, Took: took}
+	now := time.Now()
+	e := Settled{Lane: lease.Lane, Took: took}
 	for _, it := range items {
 		switch it.Outcome {
 		case window.Accepted:

@@ -47,7 +47,8 @@ func (s *settler) store(ctx context.Context, items []*window.Item) error {
 	if !large && !errors.Is(err, dialect.ErrConstraint) && !batchsize.OverLimit(ctx, s.relay.store, err) {
 		return err
 	}
-	parts, n := units(items), max(1, s.relay.size.Of(len(items)/2))
+	parts := units(items)
+	n := max(1, s.relay.size.Of(len(items)/2))
 	switch {
 	case len(parts) > 1:
 		n = min(n, len(parts)/2)
@@ -58,7 +59,8 @@ func (s *settler) store(ctx context.Context, items []*window.Item) error {
 	case large:
 		return s.storeInOrder(ctx, items[:n], items[n:])
 	}
-	s.refused, s.refusal = append(s.refused, items), err
+	s.refused = append(s.refused, items)
+	s.refusal = err
 	return nil
 }
 
@@ -94,13 +96,17 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 		r.settleFailed(ctx, s.lease.Lane, try, err)
 		// If only the write to the done table fails, settle without it. A Transient error, such as a full
 		// disk, is first retried for the length of a lease.
-		class, over := r.classify(err), batchsize.OverLimit(ctx, r.store, err)
+		class := r.classify(err)
+		over := batchsize.OverLimit(ctx, r.store, err)
 		late := time.Since(s.began) > r.cfg.Lease || over && (s.unkept || slices.Contains(s.pinned, items[0]))
 		if what.Archive && ctx.Err() == nil && (class == dialect.Other || class == dialect.Missing || class == dialect.Transient && late) {
-			bare, archiveErr := what, err
+			bare := what
+			archiveErr := err
 			bare.Archive = false
-			if err = s.once(ctx, bare, r.cfg.Lease); err == nil {
-				if s.unkept = true; over {
+			err = s.once(ctx, bare, r.cfg.Lease)
+			if err == nil {
+				s.unkept = true
+				if over {
 					r.size.Reset() // the timeouts came from a lock on the done table, not from the size
 				}
 				r.observe(ArchiveFailed{Lane: s.lease.Lane, Messages: len(what.Published) + len(what.PublishedParked), Err: archiveErr})

@@ -70,7 +70,8 @@ func (d *driver) noteTrouble(h *hold, c *class.Class, wait time.Duration) {
 		return
 	}
 	if !d.inTrouble(h) {
-		h.turn.trouble, h.turn.troubled = c, d.now
+		h.turn.trouble = c
+		h.turn.troubled = d.now
 	}
 	end := d.now.Add(wait)
 	if end.After(h.turn.lasts) {

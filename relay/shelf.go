@@ -56,7 +56,8 @@ func (d *driver) noteShelf(l *lane, shelf int) {
 	if !slices.Contains(l.shelves, shelf) {
 		l.shelves = append(l.shelves, shelf)
 	}
-	if d.relay.shelves.some.Store(true); !d.relay.gates.Closed(shelf) {
+	d.relay.shelves.some.Store(true)
+	if !d.relay.gates.Closed(shelf) {
 		d.relay.shelves.open.Store(true)
 	}
 }
@@ -71,7 +72,8 @@ func (d *driver) surveyDue() bool {
 // survey reads the shelves, and reports whether it could. It also deletes the rules that nothing needs any more.
 func (r *Relay) survey(ctx context.Context, l *look) bool {
 	var err error
-	if l.shelves, err = control.Shelves(ctx, r.controller, r.db, r.cfg.Owner); err == nil && len(l.Rules) > 0 {
+	l.shelves, err = control.Shelves(ctx, r.controller, r.db, r.cfg.Owner)
+	if err == nil && len(l.Rules) > 0 {
 		err = r.syncClock(ctx)
 	}
 	if err != nil {
@@ -89,7 +91,9 @@ func (r *Relay) survey(ctx context.Context, l *look) bool {
 
 // surveyed takes the result of a survey, and offers the free lanes that have messages on an open shelf.
 func (d *driver) surveyed(found []dialect.LaneShelf) {
-	r, s, p := d.relay, &d.relay.shelves, &d.polls
+	r := d.relay
+	s := &d.relay.shelves
+	p := &d.polls
 	found = slices.DeleteFunc(found, func(f dialect.LaneShelf) bool { return f.Lane >= len(r.lanes) })
 	for i := range r.lanes {
 		// Keep the order of the rest, since a lane's shelves take turns.
@@ -101,10 +105,12 @@ func (d *driver) surveyed(found []dialect.LaneShelf) {
 	s.first = !s.first
 	for _, f := range found {
 		l := &r.lanes[f.Lane]
-		if d.noteShelf(l, f.Shelf); r.gates.Closed(f.Shelf) {
+		d.noteShelf(l, f.Shelf)
+		if r.gates.Closed(f.Shelf) {
 			continue
 		}
-		open, f.Due = true, true
+		open = true
+		f.Due = true
 		if !f.Free || l.hold != nil || slices.ContainsFunc(p.offers, func(c dialect.Candidate) bool { return c.Lane == f.Lane }) || !d.noteCandidate(f.Candidate) {
 			continue
 		}
@@ -116,7 +122,9 @@ func (d *driver) surveyed(found []dialect.LaneShelf) {
 	}
 	s.some.Store(len(found) > 0)
 	s.open.Store(open)
-	if s.surveyed, s.surveyAt = true, d.now.Add(time.Second); open {
+	s.surveyed = true
+	s.surveyAt = d.now.Add(time.Second)
+	if open {
 		s.surveyAt = d.now.Add(patienceMost)
 	}
 }
@@ -126,19 +134,26 @@ func (d *driver) feed() {
 	gates := d.relay.gates
 	for _, h := range d.holds {
 		f := &h.feed
-		if f.open, f.more = false, false; h.closed || d.ending {
+		f.open = false
+		f.more = false
+		if h.closed || d.ending {
 			continue
 		}
 		for _, shelf := range h.lane.shelves {
 			if gates.Closed(shelf) {
 				continue
 			}
-			n, pace := d.relay.batch.Rows, gates.Pace(shelf)
-			if f.open, f.more = true, f.more || pace == nil; pace != nil {
-				n, pace.Wanted = min(n, max(pace.Spare(), d.likelyExpired(h, pace))), true
+			n := d.relay.batch.Rows
+			pace := gates.Pace(shelf)
+			f.open = true
+			f.more = f.more || pace == nil
+			if pace != nil {
+				n = min(n, max(pace.Spare(), d.likelyExpired(h, pace)))
+				pace.Wanted = true
 			}
 			if n > 0 && d.mayUnshelve(h) {
-				if d.unshelve(h, shelf, n); pace != nil {
+				d.unshelve(h, shelf, n)
+				if pace != nil {
 					pace.Promised += n
 				}
 			}
@@ -166,9 +181,18 @@ func (d *driver) mayUnshelve(h *hold) bool {
 }
 
 func (d *driver) unshelve(h *hold, shelf, n int) {
-	r, f, l := d.relay, &h.feed, h.lane
-	f.shelf, f.rows, f.expired, f.began, f.running, f.barren = shelf, n, 0, d.now, true, true
-	moved, held, more := 0, true, false
+	r := d.relay
+	f := &h.feed
+	l := h.lane
+	f.shelf = shelf
+	f.rows = n
+	f.expired = 0
+	f.began = d.now
+	f.running = true
+	f.barren = true
+	moved := 0
+	held := true
+	more := false
 	d.query(h.publishing, "unshelve", func(ctx context.Context) error {
 		return r.surfaces.Do(ctx, r.store, n, func(limit int) (err error) {
 			moved, held, err = r.controller.Unshelve(ctx, r.db, h.lease, shelf, limit)
@@ -176,18 +200,24 @@ func (d *driver) unshelve(h *hold, shelf, n int) {
 			return err
 		})
 	}, func(err error) {
-		f.rows, f.running = moved, false
+		f.rows = moved
+		f.running = false
 		switch {
 		case err != nil:
-			f.unread, h.due.wanted = true, true // it may have taken effect
+			f.unread = true
+			h.due.wanted = true // it may have taken effect
 			l.dueAt = d.now.Add(linger)
 			return
 		case !held:
 			d.lose(h)
 		case moved > 0:
-			f.unread, h.due.wanted, h.active, l.dueAt = true, true, d.now, d.now
+			f.unread = true
+			h.due.wanted = true
+			h.active = d.now
+			l.dueAt = d.now
 		}
-		if l.shelves = slices.DeleteFunc(l.shelves, func(other int) bool { return other == shelf }); more {
+		l.shelves = slices.DeleteFunc(l.shelves, func(other int) bool { return other == shelf })
+		if more {
 			l.shelves = append(l.shelves, shelf)
 		}
 	})

@@ -85,7 +85,8 @@ func (r *Relay) announce(ctx context.Context) {
 			refusals = 0
 		case ctx.Err() == nil && (class == dialect.Missing || class == dialect.Other):
 			// The schema or the grants are too old for the list, so retry less and less often.
-			if refusals++; refusals == 1 {
+			refusals++
+			if refusals == 1 {
 				r.observe(Unlisted{Err: err})
 			}
 		}

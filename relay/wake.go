@@ -55,5 +55,6 @@ func (d *driver) takeWakeUps() {
 	if n.all {
 		d.pollNow()
 	}
-	n.all, n.lanes = false, n.lanes[:0]
+	n.all = false
+	n.lanes = n.lanes[:0]
 }

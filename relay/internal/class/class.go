@@ -78,8 +78,10 @@ func (c *Class) Answered(now time.Time) {
 		return
 	}
 	d := c.destination
-	c.answered, d.answered = now, now
-	if c.resume(); !d.reported {
+	c.answered = now
+	d.answered = now
+	c.resume()
+	if !d.reported {
 		return
 	}
 	d.reported = false
@@ -87,7 +89,8 @@ func (c *Class) Answered(now time.Time) {
 }
 
 func (c *Class) resume() {
-	if c.pauses = 0; c.reported {
+	c.pauses = 0
+	if c.reported {
 		c.reported = false
 		c.set.cfg.Report(Change{Topic: c.topic, Class: c.Name})
 	}
@@ -108,7 +111,8 @@ type Outage struct {
 // Pause records an outage, and returns how long to park its message. That does not include the class's
 // pause, because another relay or the next run may be able to publish the message.
 func (f *Flow) Pause(now time.Time, o Outage) time.Duration {
-	c, cfg := f.Class, &f.Class.set.cfg
+	c := f.Class
+	cfg := &f.Class.set.cfg
 	o.Local = o.Local || c.Name != ""
 	longer := o.Asked >= c.Asked(now)+cfg.Least
 	if o.Asked > c.Asked(now) {
@@ -125,7 +129,8 @@ func (f *Flow) Pause(now time.Time, o Outage) time.Duration {
 		}
 	case o.Asked > 0, !c.answered.After(o.Began) && (!f.isRetries() || !c.working(now)): // nothing else gets through
 		if !c.accepted.Before(c.since) { // otherwise only a refusal has interrupted the outage
-			c.since, c.sweep = now, now
+			c.since = now
+			c.sweep = now
 		}
 		c.nextPause(now, o)
 	}
@@ -136,15 +141,20 @@ func (f *Flow) Pause(now time.Time, o Outage) time.Duration {
 }
 
 func (c *Class) nextPause(now time.Time, o Outage) {
-	cfg, d := &c.set.cfg, c.destination
+	cfg := &c.set.cfg
+	d := c.destination
 	c.pauses++
 	wait := cfg.Dice.Pause(c.pauses, cfg.Least, cfg.Most)
-	c.probeAt, c.Cause = now.Add(wait), o.Err
+	c.probeAt = now.Add(wait)
+	c.Cause = o.Err
 	change := Change{Wait: max(wait, c.Asked(now)), Err: o.Err}
 	if !o.Local && (o.Asked > 0 || !d.answered.After(c.since) && !d.answered.After(o.Began)) {
-		change.Destination, d.reported = d.name, true
+		change.Destination = d.name
+		d.reported = true
 	} else {
-		change.Topic, change.Class, c.reported = c.topic, c.Name, true
+		change.Topic = c.topic
+		change.Class = c.Name
+		c.reported = true
 	}
 	cfg.Report(change)
 }

@@ -91,7 +91,8 @@ func (f *Flow) Begin(now time.Time) Call {
 		f.moved = now
 	}
 	f.spent = max(f.spent, s.clock) // an idle flow saves no time up
-	s.clock, f.began = f.spent, now
+	s.clock = f.spent
+	f.began = now
 	call := Call{Flow: f, Began: now, Hanging: f.hung}
 	call.count(1)
 	return call
@@ -100,14 +101,16 @@ func (f *Flow) Begin(now time.Time) Call {
 // End records the end of a call.
 func (c Call) End(now time.Time) {
 	c.count(-1)
-	c.Flow.ended, c.Flow.Class.used = now, now
+	c.Flow.ended = now
+	c.Flow.Class.used = now
 	c.Flow.spent += now.Sub(c.Began)
 }
 
 func (c Call) count(n int) {
 	s := c.Flow.Class.set
 	c.Flow.calls += n
-	if s.calls += n; c.Hanging {
+	s.calls += n
+	if c.Hanging {
 		s.hanging += n
 	}
 }
@@ -115,9 +118,14 @@ func (c Call) count(n int) {
 // Accept records that the broker accepted a message of a call that began at the given time. That
 // raises both limits of the class by one.
 func (f *Flow) Accept(now, began time.Time) {
-	c, s := f.Class, f.Class.set
-	c.fresh.limit, c.retries.limit = min(c.fresh.limit+1, s.cfg.Calls), min(c.retries.limit+1, s.cfg.Calls)
-	f.failed, f.hung, c.accepted, s.accepted = false, false, now, now
+	c := f.Class
+	s := f.Class.set
+	c.fresh.limit = min(c.fresh.limit+1, s.cfg.Calls)
+	c.retries.limit = min(c.retries.limit+1, s.cfg.Calls)
+	f.failed = false
+	f.hung = false
+	c.accepted = now
+	s.accepted = now
 	if now.Sub(began) < Quick {
 		f.moved = now
 	}
@@ -125,4 +133,8 @@ func (f *Flow) Accept(now, began time.Time) {
 }
 
 // Fail records a failure or a timeout. It lowers the flow's limit by a quarter, down to one.
-func (f *Flow) Fail(timeout bool) { f.limit, f.failed, f.hung = max(1, f.limit*3/4), true, timeout }
+func (f *Flow) Fail(timeout bool) {
+	f.limit = max(1, f.limit*3/4)
+	f.failed = true
+	f.hung = timeout
+}

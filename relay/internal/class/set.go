@@ -86,7 +86,8 @@ func (s *Set) Of(now time.Time, topic string, traits Traits) *Class {
 			s.destinations[to] = &destination{name: to}
 		}
 		c = &Class{Traits: traits, set: s, topic: topic, destination: s.destinations[to]}
-		c.fresh, c.retries = Flow{Class: c, limit: s.cfg.Calls}, Flow{Class: c, limit: s.cfg.Calls}
+		c.fresh = Flow{Class: c, limit: s.cfg.Calls}
+		c.retries = Flow{Class: c, limit: s.cfg.Calls}
 		s.classes[k] = c
 	}
 	c.used = now

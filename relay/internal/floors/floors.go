@@ -47,7 +47,8 @@ func New(lanes int) *Floors { return &Floors{lanes: make([]int64, lanes)} }
 // Reset forgets the floors and the horizons. Call it at any sign of a failover.
 func (f *Floors) Reset() {
 	clear(f.lanes)
-	f.reached, f.pending = 0, nil
+	f.reached = 0
+	f.pending = nil
 	f.resets++
 }
 
@@ -120,7 +121,8 @@ func (f *Floors) Next(now time.Time, backlog bool) (l Look, ok bool) {
 		if !backlog || !f.sure || now.Before(f.follow) {
 			return l, false
 		}
-		l.follow, l.Above.Lanes = true, slices.Repeat([]int64{math.MaxInt64}, len(f.lanes))
+		l.follow = true
+		l.Above.Lanes = slices.Repeat([]int64{math.MaxInt64}, len(f.lanes))
 	case now.After(f.sweep):
 		l.sweep = true
 	default:
@@ -136,7 +138,8 @@ func (f *Floors) Done(now time.Time, l Look, h *dialect.Horizon) {
 	spare := lookShare * now.Sub(l.began)
 	if h == nil {
 		f.sweep = now.Add(max(sweepEvery, spare))
-		f.look, f.follow = f.sweep, f.sweep
+		f.look = f.sweep
+		f.follow = f.sweep
 		return
 	}
 	f.pause = min(max(followEvery, 2*f.pause), lookEvery) // back off while long transactions run
@@ -159,12 +162,15 @@ func (f *Floors) take(l Look, h *dialect.Horizon) {
 		f.server = h.Server
 	}
 	if f.pending != nil && h.Running >= f.pending.Begun {
-		f.reached, f.pending, f.pause = f.pending.Newest, nil, followEvery
+		f.reached = f.pending.Newest
+		f.pending = nil
+		f.pause = followEvery
 	}
 	if f.pending == nil {
 		f.pending = h
 	}
-	if f.sure = h.Sure; l.follow {
+	f.sure = h.Sure
+	if l.follow {
 		return
 	}
 	empty := f.reached

@@ -141,7 +141,8 @@ func (s *Set) Of(topic, messageType string) *Gate {
 }
 
 func (s *Set) combine(what dialect.TopicType) *Gate {
-	g, to := new(Gate), s.destination(what.Topic)
+	g := new(Gate)
+	to := s.destination(what.Topic)
 	var shelves []rune
 	for i := range s.rules {
 		r := &s.rules[i]
@@ -191,7 +192,8 @@ func (s *Set) Pauses() func(topic, messageType string) bool {
 	if len(s.pauses) == 0 {
 		return nil
 	}
-	pauses, destination := s.pauses, s.destination
+	pauses := s.pauses
+	destination := s.destination
 	return func(topic, messageType string) bool {
 		return slices.ContainsFunc(pauses, func(r control.Rule) bool { return r.Covers(topic, messageType, destination(topic)) })
 	}

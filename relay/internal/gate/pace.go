@@ -40,9 +40,11 @@ func (p *Pace) allows(parked bool) int {
 // Step makes the tokens of each lot that has begun available. reached reports whether a time has come.
 // It also resets Wanted and Promised, for the caller to set again.
 func (p *Pace) Step(reached func(time.Time) bool) {
-	p.Wanted, p.Promised = false, 0
+	p.Wanted = false
+	p.Promised = 0
 	for len(p.lots) > 0 && reached(p.lots[0]) {
-		p.lots, p.tokens = p.lots[1:], p.tokens+p.lot()
+		p.lots = p.lots[1:]
+		p.tokens = p.tokens + p.lot()
 	}
 }
 
@@ -59,7 +61,8 @@ func (p *Pace) Book() time.Duration {
 
 // Booked ends a booking. If it has succeeded, at is when the lot begins. Otherwise it is when to try again.
 func (p *Pace) Booked(at time.Time, ok bool) {
-	if p.booking = false; ok {
+	p.booking = false
+	if ok {
 		p.lots = append(p.lots, at)
 	} else {
 		p.BookAt = at

@@ -30,7 +30,8 @@ func (q *Queue) Front() *Item { return q.items[0] }
 // Take removes and returns up to n of the oldest items. The caller must pass each to [Window.Finish] or [Window.Return].
 func (q *Queue) Take(n int) (taken []*Item) {
 	n = min(n, len(q.items))
-	taken, q.items = q.items[:n:n], q.items[n:]
+	taken = q.items[:n:n]
+	q.items = q.items[n:]
 	for _, it := range taken {
 		it.taken = true
 	}
@@ -51,7 +52,8 @@ func (w *Window) Has(n int, f *class.Flow) bool {
 	for _, q := range w.queues {
 		for i := 0; q.Flow == f && i < len(q.items); i++ {
 			for it := q.items[i]; it != nil && it.Flow == f; it = it.next {
-				if n--; n <= 0 {
+				n--
+				if n <= 0 {
 					return true
 				}
 			}
@@ -65,7 +67,8 @@ func (w *Window) push(it *Item) {
 	q := w.byName[n]
 	if q == nil {
 		q = &Queue{name: n}
-		w.byName[n], w.queues = q, append(w.queues, q)
+		w.byName[n] = q
+		w.queues = append(w.queues, q)
 	}
 	q.items = append(q.items, it)
 }
@@ -77,7 +80,8 @@ func (w *Window) Regroup(change func(*Item)) {
 	}
 	for _, it := range w.items {
 		if it.Outcome == Waiting {
-			if change(it); it.head && !it.taken {
+			change(it)
+			if it.head && !it.taken {
 				w.push(it)
 			}
 		}
@@ -98,7 +102,8 @@ func (w *Window) Served(q *Queue) {
 func Follow(taken []*Item, most int, ok func(*Item) bool) []*Item {
 	for _, it := range taken {
 		for it = it.next; it != nil && len(taken) < most && ok(it); it = it.next {
-			it.taken, taken = true, append(taken, it)
+			it.taken = true
+			taken = append(taken, it)
 		}
 	}
 	slices.SortFunc(taken, func(a, b *Item) int { return a.order - b.order })
@@ -107,7 +112,8 @@ func Follow(taken []*Item, most int, ok func(*Item) bool) []*Item {
 
 // Return puts a taken item back, unless it already has an outcome.
 func (w *Window) Return(it *Item) {
-	if it.taken = false; it.Head() {
+	it.taken = false
+	if it.Head() {
 		w.push(it)
 	}
 }

@@ -114,12 +114,16 @@ type Window struct {
 // Add puts the items of one read into the window. They may already have an outcome.
 func (w *Window) Add(items []Item) {
 	if w.last == nil {
-		w.last, w.byName = make(map[int64]*Item, len(items)), make(map[name]*Queue)
+		w.last = make(map[int64]*Item, len(items))
+		w.byName = make(map[name]*Queue)
 	}
 	for i := range items {
 		it := &items[i]
-		w.items, w.Load, w.added = append(w.items, it), w.Load.Plus(it.Load()), w.added+1
-		if it.order = w.added; it.Outcome != Waiting {
+		w.items = append(w.items, it)
+		w.Load = w.Load.Plus(it.Load())
+		w.added = w.added + 1
+		it.order = w.added
+		if it.Outcome != Waiting {
 			w.Outcomes++
 			continue
 		}
@@ -141,7 +145,8 @@ func (w *Window) Add(items []Item) {
 // promote makes an item its key's head.
 func (w *Window) promote(it *Item) {
 	it.head = true
-	if w.heads++; !it.taken {
+	w.heads++
+	if !it.taken {
 		w.push(it)
 	}
 }
@@ -169,8 +174,10 @@ func (w *Window) set(it *Item, o Outcome) {
 	if it.Head() {
 		w.heads--
 	}
-	it.Outcome, it.taken = o, false
-	if w.Waiting--; o == Left {
+	it.Outcome = o
+	it.taken = false
+	w.Waiting--
+	if o == Left {
 		w.left = true
 	} else {
 		w.Outcomes++
@@ -187,7 +194,8 @@ func (w *Window) Prune() bool {
 		return idle
 	})
 	left := w.left
-	if w.left = false; left {
+	w.left = false
+	if left {
 		w.remove(func(it *Item) bool { return it.Outcome == Left })
 	}
 	return left
@@ -209,7 +217,8 @@ func (w *Window) Collect() []*Item {
 	items := make([]*Item, 0, w.Outcomes)
 	for _, it := range w.items {
 		if it.Outcome > Left && !it.settling {
-			it.settling, items = true, append(items, it)
+			it.settling = true
+			items = append(items, it)
 		}
 	}
 	w.Outcomes = 0
@@ -286,7 +295,8 @@ func (w *Window) Known(due bool) (k Known) {
 		if it.HoldsKey() && (!due || !it.Row.Blocked) {
 			k.Keys[it.Row.KeyHash.V] = true
 		} else if it.Parked() == due { // a Ref is unique only within its table
-			k.Rows[it.Row.Ref()], k.Load = true, k.Load.Plus(it.Load())
+			k.Rows[it.Row.Ref()] = true
+			k.Load = k.Load.Plus(it.Load())
 		}
 	}
 	return k
