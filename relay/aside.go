@@ -53,7 +53,7 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 			d.skipRetry(h, q)
 		case it.Parked():
 			if q.Flow.Stuck(d.now) { // let reads reach the retries of other classes
-				h.lane.hide(q.TopicType, q.Flow, d.now.Add(2*d.cfg.glance()))
+				h.lane.hide(q.TopicType, q.Flow, d.now.Add(2*d.cfg.hiddenRecheck()))
 			}
 			return
 		case d.wait(it) > 0, d.inWay(h, it):
@@ -71,8 +71,8 @@ func (d *driver) inWay(h *hold, it *window.Item) bool {
 	if !h.ready.more || it.Part != 0 {
 		return false
 	}
-	return f.Class.Capped() && d.relay.classes.Several() && d.reached(it.Read.Add(cappedAfter)) ||
-		(f.Failed() || f.Class.Shared() && !d.relay.ordered) && f.Stuck(d.now) && d.reached(it.Read.Add(inWayAfter))
+	return f.Class.Capped() && d.relay.classes.Several() && d.reachedOrWake(it.Read.Add(cappedAfter)) ||
+		(f.Failed() || f.Class.Shared() && !d.relay.ordered) && f.Stuck(d.now) && d.reachedOrWake(it.Read.Add(inWayAfter))
 }
 
 // skipRetry leaves a paused retry in its table, and makes the lane's reads skip its class until the next probe. If
@@ -85,7 +85,7 @@ func (d *driver) skipRetry(h *hold, q *window.Queue) {
 		return
 	}
 	// A random delay decides which lane gets the probe.
-	h.lane.hide(q.TopicType, q.Flow, d.now.Add(min(d.wait(it), d.cfg.BreakerMax)+roll(d.cfg.glance())))
+	h.lane.hide(q.TopicType, q.Flow, d.now.Add(min(d.wait(it), d.cfg.BreakerMax)+roll(d.cfg.hiddenRecheck())))
 	h.window.Finish(it, window.Left)
 }
 
@@ -94,7 +94,7 @@ func (d *driver) setAside(c *class.Class) error {
 	switch {
 	case c.Asked(d.now) > 0 && !IsUnavailable(c.Cause):
 		return fmt.Errorf("%w: its destination asked for a pause", errSetAside)
-	case !c.Paused(d.now) || !IsUnavailable(c.Cause):
+	case !c.BreakerOpen(d.now) || !IsUnavailable(c.Cause):
 		return fmt.Errorf("%w: its publishes are slow or fail", errSetAside)
 	case IsBackpressure(c.Cause):
 		return Backpressure(fmt.Errorf("%w: %s", errSetAside, reason(c.Cause)))

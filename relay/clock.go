@@ -9,11 +9,11 @@ import (
 // clock converts between the database's time and the relay's. It is ahead of the database by up to a round
 // trip, and never behind. Its methods need an earlier call of [Relay.syncClock].
 type clock struct {
-	last atomic.Pointer[sighting]
+	last atomic.Pointer[clockSample]
 }
 
-// sighting is the database's time, the relay's just before it asked, and how long the answer took.
-type sighting struct {
+// clockSample is the database's time, the relay's just before it asked, and how long the answer took.
+type clockSample struct {
 	database, relay time.Time
 	took            time.Duration
 }
@@ -30,8 +30,8 @@ func (c *clock) local(t time.Time) time.Time {
 	return s.relay.Add(t.Sub(s.database))
 }
 
-// surely is like local, but errs on the late side.
-func (c *clock) surely(t time.Time) time.Time {
+// localLate is like local, but errs on the late side.
+func (c *clock) localLate(t time.Time) time.Time {
 	s := c.last.Load()
 	return s.relay.Add(t.Sub(s.database) + s.took)
 }
@@ -48,9 +48,9 @@ func (r *Relay) syncClock(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if try == 2 || time.Since(asked) < patienceMost {
+		if try == 2 || time.Since(asked) < maxShortWait {
 			if s := r.clock.last.Load(); s == nil || s.relay.Before(asked) {
-				r.clock.last.CompareAndSwap(s, &sighting{now, asked, time.Since(asked)})
+				r.clock.last.CompareAndSwap(s, &clockSample{now, asked, time.Since(asked)})
 			}
 			return nil
 		}

@@ -179,18 +179,18 @@ func (c Config) withDefaults() (Config, error) {
 	return c, errors.Join(errs...)
 }
 
-// keep returns how long the relay keeps an emptied lane: long enough for the next poll,
+// keepIdle returns how long the relay keeps an emptied lane: long enough for the next poll,
 // and short enough to need no renewal.
-func (c *Config) keep() time.Duration { return min(c.PollMax, c.Lease/3) }
+func (c *Config) keepIdle() time.Duration { return min(c.PollMax, c.Lease/3) }
 
-// offer returns how long a busy relay leaves a free lane to others: long enough for an idle relay's next poll.
-func (c *Config) offer() time.Duration { return c.keep() * 3 / 2 }
+// yieldTime returns how long a busy relay leaves a free lane to others: long enough for an idle relay's next poll.
+func (c *Config) yieldTime() time.Duration { return c.keepIdle() * 3 / 2 }
 
 // maxOwner is the width of the owner column.
 const maxOwner = 128
 
-// glance returns about how soon a lane looks again at retries that it has hidden.
-func (c *Config) glance() time.Duration { return min(c.BreakerMin/2, patienceMost) }
+// hiddenRecheck returns about how soon a lane looks again at retries that it has hidden.
+func (c *Config) hiddenRecheck() time.Duration { return min(c.BreakerMin/2, maxShortWait) }
 
 // settleEvery returns the period in which lanes without a backlog share one settle.
 func (c *Config) settleEvery() time.Duration { return 4 * min(c.PollMin, 25*time.Millisecond) }

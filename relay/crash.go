@@ -50,8 +50,8 @@ func (d *driver) watch(h *hold, it *window.Item) {
 // suspecting is true while any relay of this process tries a suspect, since a crash would count against all of them.
 var suspecting atomic.Bool
 
-// search is the state of a relay's suspects.
-type search struct {
+// suspects is the state of a relay's suspects.
+type suspects struct {
 	call  *call     // the call of a suspect, until it is settled
 	since time.Time // when other messages began to wait for it
 	next  time.Time // the earliest time for the next suspect
@@ -60,13 +60,13 @@ type search struct {
 // sendSuspect starts the call of a suspect when no other is under way. It reports whether other messages must
 // wait for that. It disregards calls that are older than a turn, so that slow calls do not stop the relay.
 func (d *driver) sendSuspect() bool {
-	s := &d.search
-	recent := func(c *call) bool { return !d.reached(c.Began.Add(d.cfg.Turn)) }
+	s := &d.suspects
+	recent := func(c *call) bool { return !d.reachedOrWake(c.Began.Add(d.cfg.Turn)) }
 	if s.call != nil {
 		return recent(s.call)
 	}
 	h, q := d.nextSuspect()
-	if q == nil || !d.reached(s.next) || suspecting.Load() && !d.reached(d.now.Add(patience)) {
+	if q == nil || !d.reachedOrWake(s.next) || suspecting.Load() && !d.reachedOrWake(d.now.Add(callWait)) {
 		s.since = time.Time{}
 		return false
 	}
@@ -98,8 +98,8 @@ func (d *driver) nextSuspect() (*hold, *window.Queue) {
 // clearSuspect ends a suspect's try if it is among the settled items. Other messages then get as much
 // time as they have waited, up to a turn.
 func (d *driver) clearSuspect(settled []*window.Item) {
-	if s := d.search; s.call != nil && slices.Contains(settled, s.call.items[0]) {
-		d.search = search{next: d.now.Add(min(d.now.Sub(s.since), d.cfg.Turn))}
+	if s := d.suspects; s.call != nil && slices.Contains(settled, s.call.items[0]) {
+		d.suspects = suspects{next: d.now.Add(min(d.now.Sub(s.since), d.cfg.Turn))}
 		suspecting.Store(false)
 	}
 }

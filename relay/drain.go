@@ -34,10 +34,10 @@ func (r *Relay) Purge(ctx context.Context) { r.purgeOnce(ctx, r.created) }
 // Empty reports whether nothing is left to do, as Config.UntilEmpty defines it. After an
 // error, which goes to the observer, it returns false.
 func (r *Relay) Empty(ctx context.Context) bool {
-	if r.ruling.halted.Load() {
+	if r.controls.halted.Load() {
 		return true
 	}
-	if int64(time.Since(r.created)) < r.expected.Load() || r.shelves.open.Load() {
+	if int64(time.Since(r.created)) < r.lastDue.Load() || r.shelves.open.Load() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Lease)

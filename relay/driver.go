@@ -19,20 +19,20 @@ type driver struct {
 	enough              func() bool     // set during Drain
 
 	now     time.Time
-	wake    time.Time // when to step again: the earliest future time passed to reached
+	wake    time.Time // when to step again: the earliest future time passed to reachedOrWake
 	results chan func()
 	running int // operations under way
 
-	holds    []*hold   // the lanes held, in the order in which they get publish calls
-	answered time.Time // when the last publish call ended
-	short    bool      // a read waits for room in Relay.budget
-	roundAt  time.Time // the earliest time for the next round's read
-	settleAt time.Time // the earliest time for the next round's settle
-	ending   bool      // the run is ending, so no more lanes are claimed
-	refusal  error     // why the relay may not serve the outbox
-	parts    int       // counts the halves of failed batches
-	polls    poller
-	search   search
+	holds       []*hold   // the lanes held, in the order in which they get publish calls
+	answered    time.Time // when the last publish call ended
+	outOfBudget bool      // a read waits for room in Relay.budget
+	roundAt     time.Time // the earliest time for the next round's read
+	settleAt    time.Time // the earliest time for the next round's settle
+	ending      bool      // the run is ending, so no more lanes are claimed
+	refusal     error     // why the relay may not serve the outbox
+	parts       int       // counts the halves of failed batches
+	polls       poller
+	suspects    suspects
 }
 
 // run drives the relay until it has stopped or has nothing left to do.
@@ -55,7 +55,7 @@ func (d *driver) run() {
 			for range len(d.results) {
 				d.apply(<-d.results)
 			}
-		case <-d.relay.news.signal:
+		case <-d.relay.wakeUps.signal:
 		case <-timer.C:
 		case <-stop:
 			stop = nil
@@ -73,7 +73,7 @@ func (d *driver) step() {
 		d.keepLease(h)
 	}
 	d.countTokens()
-	d.feed()
+	d.unshelveAll()
 	d.send()
 	d.book()
 	d.read()
@@ -111,8 +111,8 @@ func (d *driver) apply(result func()) {
 	result()
 }
 
-// reached reports whether the time is t or later. If not, it schedules a step at t.
-func (d *driver) reached(t time.Time) bool {
+// reachedOrWake reports whether the time is t or later. If not, it schedules a step at t.
+func (d *driver) reachedOrWake(t time.Time) bool {
 	if !d.now.Before(t) {
 		return true
 	}
@@ -136,16 +136,16 @@ func (d *driver) readHorizon(backlog bool) {
 	if r.sweeper == nil {
 		return
 	}
-	look, ok := r.floors.Next(d.now, backlog)
+	query, ok := r.floors.Next(d.now, backlog)
 	if !ok {
 		return
 	}
 	var found *dialect.Horizon
 	d.query(d.stop, "horizon", func(ctx context.Context) error {
-		h, err := r.sweeper.Horizon(ctx, r.db, look.Above)
+		h, err := r.sweeper.Horizon(ctx, r.db, query.Above)
 		if err == nil {
 			found = &h
 		}
 		return err
-	}, func(error) { r.floors.Done(d.now, look, found) })
+	}, func(error) { r.floors.Done(d.now, query, found) })
 }

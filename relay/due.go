@@ -18,7 +18,7 @@ import (
 
 // wantsDue reports whether to read due messages. It is false while earlier retries are about to get a publish call.
 func (d *driver) wantsDue(h *hold) bool {
-	return h.due.wanted && d.reached(h.lane.dueAt) && !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
+	return h.due.wanted && d.reachedOrWake(h.lane.dueAt) && !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
 		return q.Kind == window.Retry && q.Len() > 0 && !q.Flow.Stuck(d.now) && q.Gate.Allows(true) > 0
 	})
 }
@@ -30,7 +30,7 @@ func (d *driver) readDue(h *hold) {
 	limit := r.limit()
 	scheduled := h.scheduled
 	h.scheduled = false
-	h.feed.unread = false
+	h.unshelver.unread = false
 	d.skipHidden(r, &limit)
 	moved := 0
 	held := true
@@ -50,16 +50,16 @@ func (d *driver) readDue(h *hold) {
 		if !held {
 			d.lose(h)
 		}
-		h.feed.rows = 0
+		h.unshelver.rows = 0
 		l := h.lane
 		took := d.searchTime(r.began)
 		switch added := d.add(r, &h.due, full, err); {
 		case added+moved == 0:
 			l.misses++
-			l.dueAt = d.now.Add(max(backoff.Ceiling(l.misses, d.cfg.PollMin, d.cfg.PollMax)/2, searchShare*took))
+			l.dueAt = d.now.Add(max(backoff.Ceiling(l.misses, d.cfg.PollMin, d.cfg.PollMax)/2, searchFactor*took))
 		case len(r.hidden) > 0:
 			l.misses = 0
-			l.dueAt = d.now.Add(readShare * took)
+			l.dueAt = d.now.Add(skipFactor * took)
 		default:
 			l.misses = 0
 		}
@@ -92,7 +92,7 @@ func (l *lane) hide(what dialect.TopicType, flow *class.Flow, until time.Time) {
 func (d *driver) skipHidden(r *reading, limit *dialect.Limit) {
 	hidden := r.hold.lane.hidden
 	maps.DeleteFunc(hidden, func(_ dialect.TopicType, h hiding) bool {
-		return !d.now.Before(h.until) || !h.flow.Class.Paused(d.now) && !h.flow.Stuck(d.now)
+		return !d.now.Before(h.until) || !h.flow.Class.BreakerOpen(d.now) && !h.flow.Stuck(d.now)
 	})
 	r.hidden = maps.Clone(hidden)
 	byName := func(a, b dialect.TopicType) int {

@@ -56,14 +56,14 @@ func deadline(it *window.Item) time.Time {
 // expired reports whether a message's deadline has come.
 func (d *driver) expired(it *window.Item) bool {
 	end := deadline(it)
-	return !end.IsZero() && d.reached(d.relay.clock.local(end))
+	return !end.IsZero() && d.reachedOrWake(d.relay.clock.local(end))
 }
 
 // expire gives a message up, which frees its key.
 func (d *driver) expire(h *hold, it *window.Item) {
 	it.Deadline = deadline(it)
 	if it.Parked() {
-		h.feed.expired++
+		h.unshelver.expired++
 		for _, p := range it.Gate.Paces() {
 			p.Expired = d.now
 		}

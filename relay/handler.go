@@ -84,7 +84,7 @@ func (d *driver) gathers(h *hold, q *window.Queue) bool {
 	if rules == nil || rules.Batch <= 1 || q.Kind != window.Ready || it.Part != 0 || h.ready.more || d.cfg.UntilEmpty {
 		return false
 	}
-	return !h.window.Has(rules.Batch, q.Flow) && !d.reached(it.Read.Add(rules.Wait-max(0, it.Row.Age)))
+	return !h.window.Has(rules.Batch, q.Flow) && !d.reachedOrWake(it.Read.Add(rules.Wait-max(0, it.Row.Age)))
 }
 
 // pickBatch takes the messages for a handler's next call, from all topics. A message that has failed before goes alone.

@@ -35,7 +35,7 @@ type notes struct {
 func (d *driver) writeNote() {
 	r := d.relay
 	n := &d.relay.notes
-	if n.waiting == nil || !d.reached(n.next) {
+	if n.waiting == nil || !d.reachedOrWake(n.next) {
 		return
 	}
 	note := n.waiting

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// patience is how long a lane with a backlog waits for its publish calls before it reads more messages.
-	patience = 20 * time.Millisecond
-	// patienceMost replaces patience while most keys in the window make progress. It also caps other short waits.
-	patienceMost = 250 * time.Millisecond
-	// restMost is the longest pause of a lane whose operations fail.
-	restMost = 5 * time.Second
+	// callWait is how long a lane with a backlog waits for its publish calls before it reads more messages.
+	callWait = 20 * time.Millisecond
+	// maxShortWait replaces callWait while most keys in the window make progress. It also caps other short waits.
+	maxShortWait = 250 * time.Millisecond
+	// maxBackoff is the longest pause of a lane whose operations fail.
+	maxBackoff = 5 * time.Second
 )
 
 // lane is a relay's state for one lane. It lasts whether or not the relay holds the lane.
@@ -22,20 +22,20 @@ type lane struct {
 	hold    *hold
 	changed bool // the lane was claimed or released during the last poll, so that poll's result is stale
 
-	rest      time.Time // the lane is not claimed or read before this time
-	yielded   time.Time // the lane is left to other relays until this time
-	failures  int       // claims and reads in a row that failed or led to nothing
-	claimedAt int64     // the epoch of this relay's last claim
-	freeAt    int64     // the epoch at which a poll last found the lane free
-	freeSince time.Time // when a poll first did so
+	backoffUntil time.Time // the lane is not claimed or read before this time
+	yielded      time.Time // the lane is left to other relays until this time
+	failures     int       // claims and reads in a row that failed or led to nothing
+	claimedAt    int64     // the epoch of this relay's last claim
+	freeAt       int64     // the epoch at which a poll last found the lane free
+	freeSince    time.Time // when a poll first did so
 
-	hidden  map[dialect.TopicType]hiding // the classes that reads of due messages skip
-	misses  int                          // reads of due messages in a row that found nothing
-	dueAt   time.Time                    // the earliest time for the next such read
-	dueLast bool                         // the last read was for due messages
-	shelves []int                        // the shelves that have messages, the least recently served first
-	pins    pins
-	unkept  bool // the last settle could not write to the done table
+	hidden        map[dialect.TopicType]hiding // the classes that reads of due messages skip
+	misses        int                          // reads of due messages in a row that found nothing
+	dueAt         time.Time                    // the earliest time for the next such read
+	dueLast       bool                         // the last read was for due messages
+	shelves       []int                        // the shelves that have messages, the least recently served first
+	pins          pins
+	archiveFailed bool // the last settle could not write to the done table
 }
 
 // hold is a relay's state for a lane that it holds, from just before the claim until the release.
@@ -43,11 +43,11 @@ type hold struct {
 	lane *lane
 	tenure
 	reader
-	turn   turn
-	feed   feed
-	window window.Window
-	calls  []*call
-	trail  *trail.Trail // nil until a message for a handler is read
+	turn      turn
+	unshelver unshelver
+	window    window.Window
+	calls     []*call
+	trail     *trail.Trail // nil until a message for a handler is read
 
 	doubted time.Time // if set, nothing is read before a poll that begins after this
 	closed  bool      // nothing more is read or sent
@@ -69,7 +69,7 @@ func (h *hold) want(c dialect.Candidate) {
 
 // busy reports whether anything is under way in the lane.
 func (h *hold) busy() bool {
-	return h.leasing || h.unread || h.reading || h.window.Load.Rows > 0 || h.feed.open || h.feed.running || h.feed.unread && !h.closed
+	return h.leasing || h.unread || h.reading || h.window.Load.Rows > 0 || h.unshelver.open || h.unshelver.running || h.unshelver.unread && !h.closed
 }
 
 // prune removes the items that are to be read again later, and reports whether there were any.
@@ -84,7 +84,7 @@ func (h *hold) prune() bool {
 
 // close stops reads and calls. The lane is released once the calls under way are settled.
 func (h *hold) close() {
-	h.missed = h.missed || h.window.Waiting > 0 || h.ready.more || h.due.more || h.ready.wanted || h.feed.open
+	h.missed = h.missed || h.window.Waiting > 0 || h.ready.more || h.due.more || h.ready.wanted || h.unshelver.open
 	h.closed = true
 	h.halted = false
 	h.unread = false

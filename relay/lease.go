@@ -34,7 +34,7 @@ func (d *driver) claimOffers() {
 		}
 	}
 	d.polls.offers = slices.DeleteFunc(d.polls.offers, func(c dialect.Candidate) bool {
-		if workers >= d.cfg.Workers || d.relay.ruling.halted.Load() || !d.mayClaim(&d.relay.lanes[c.Lane]) {
+		if workers >= d.cfg.Workers || d.relay.controls.halted.Load() || !d.mayClaim(&d.relay.lanes[c.Lane]) {
 			return false
 		}
 		workers++
@@ -70,7 +70,7 @@ func (d *driver) claim(c dialect.Candidate) {
 	}, func(err error) {
 		if err != nil || !ok { // if the claim did commit, a later poll offers us the lane again
 			d.drop(h)
-			l.rest = d.now.Add(min(d.cfg.PollMin, patienceMost))
+			l.backoffUntil = d.now.Add(min(d.cfg.PollMin, maxShortWait))
 			return
 		}
 		if lease.Epoch <= l.claimedAt { // the database has lost an earlier claim
@@ -105,12 +105,12 @@ func (d *driver) keepLease(h *hold) {
 	if !h.leased || h.lost {
 		return
 	}
-	if d.reached(h.until) {
+	if d.reachedOrWake(h.until) {
 		// Another relay may own the lane now. The settle is still tried, and the fence refuses it in that case.
 		h.cancel(errLeaseLost)
 		h.close()
 	}
-	if h.leasing || h.closed && !h.busy() || !d.reached(h.renewAt) {
+	if h.leasing || h.closed && !h.busy() || !d.reachedOrWake(h.renewAt) {
 		return
 	}
 	r := d.relay
@@ -179,7 +179,7 @@ func (d *driver) release(h *hold) {
 	}, func(error) {
 		d.drop(h)
 		h.lane.changed = true
-		if h.missed && !d.now.Before(h.lane.rest) {
+		if h.missed && !d.now.Before(h.lane.backoffUntil) {
 			d.pollNow()
 		}
 	})
@@ -191,8 +191,8 @@ func (d *driver) drop(h *hold) {
 	d.holds = slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h })
 }
 
-// restLane pauses a lane, for longer each time, so that the relay does not spin on it.
-func (d *driver) restLane(h *hold, most time.Duration) {
+// backOff pauses a lane, for longer each time, so that the relay does not spin on it.
+func (d *driver) backOff(h *hold, most time.Duration) {
 	h.lane.failures++
-	h.lane.rest = d.now.Add(d.relay.dice.Jitter(backoff.Ceiling(h.lane.failures, min(d.cfg.PollMin, patienceMost), most)))
+	h.lane.backoffUntil = d.now.Add(d.relay.dice.Jitter(backoff.Ceiling(h.lane.failures, min(d.cfg.PollMin, maxShortWait), most)))
 }

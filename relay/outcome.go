@@ -89,7 +89,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 		if away {
 			outage.Asked = min(AskedDelay(err), 365*24*time.Hour) // cap the delay so that sums do not overflow
 		}
-		d.park(h, it, err, f.Pause(d.now, outage))
+		d.park(h, it, err, f.RecordOutage(d.now, outage))
 	case timeout:
 		f.Fail(true)
 		d.spend(h, it, fmt.Errorf("the handler took longer than its timeout, %v: %w", d.cfg.rules(f.Class).Timeout, err))
@@ -133,8 +133,8 @@ func (d *driver) park(h *hold, it *window.Item, err error, delay time.Duration) 
 	h.window.Finish(it, window.Failed)
 }
 
-// reportPause passes the beginning or end of a pause to the observer.
-func (r *Relay) reportPause(c class.Change) {
+// reportBreaker passes the beginning or end of a pause to the observer.
+func (r *Relay) reportBreaker(c class.Change) {
 	if c.Err != nil {
 		r.observe(BreakerOpened{Destination: c.Destination, Topic: c.Topic, Class: c.Class, Wait: c.Wait, Err: c.Err})
 		return

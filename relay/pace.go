@@ -19,18 +19,18 @@ func (d *driver) countTokens() {
 		return
 	}
 	for _, p := range gates.Paces() {
-		p.Step(d.reached)
+		p.Step(d.reachedOrWake)
 	}
 	// A promise lapses, so that messages that cannot get a call do not hold up the others of their pace.
 	for _, h := range d.holds {
-		f := &h.feed
-		if p := gates.Pace(f.shelf); p != nil && (f.running || f.unread || h.reading && h.lane.dueLast) && !d.reached(f.began.Add(linger)) {
+		f := &h.unshelver
+		if p := gates.Pace(f.shelf); p != nil && (f.running || f.unread || h.reading && h.lane.dueLast) && !d.reachedOrWake(f.began.Add(tokenWait)) {
 			p.Promised += f.rows
 		}
 		for _, q := range h.window.Queues() {
 			for _, p := range q.Gate.Paces() {
 				p.Wanted = p.Wanted || q.Len() > 0
-				if q.Kind == window.Retry && q.Len() > 0 && !d.reached(q.Front().Read.Add(linger)) {
+				if q.Kind == window.Retry && q.Len() > 0 && !d.reachedOrWake(q.Front().Read.Add(tokenWait)) {
 					p.Promised += q.Len()
 				}
 			}
@@ -41,7 +41,7 @@ func (d *driver) countTokens() {
 // book starts a booking for each pace that is short of tokens.
 func (d *driver) book() {
 	for _, p := range d.relay.gates.Paces() {
-		if p.Short() && d.stop.Err() == nil && d.reached(p.BookAt) {
+		if p.Short() && d.stop.Err() == nil && d.reachedOrWake(p.BookAt) {
 			d.bookLot(p)
 		}
 	}
@@ -61,11 +61,11 @@ func (d *driver) bookLot(p *gate.Pace) {
 	}, func(err error) {
 		switch {
 		case err != nil:
-			p.Booked(d.now.Add(patienceMost), false)
+			p.Booked(d.now.Add(maxShortWait), false)
 		case ok:
-			p.Booked(r.clock.surely(at), true)
+			p.Booked(r.clock.localLate(at), true)
 		default: // a random delay decides which relay gets the next lot
-			p.Booked(r.clock.local(at).Add(r.dice(patience)), false)
+			p.Booked(r.clock.local(at).Add(r.dice(callWait)), false)
 		}
 	})
 }
@@ -84,7 +84,7 @@ func (r *Relay) paceEntry(rules *handling.Rules, g *gate.Gate, n int) (done func
 	}
 	begin := g.Queue(n)
 	rules.Enter = func(ctx context.Context) (func(), error) {
-		defer r.news.ring()
+		defer r.wakeUps.ring()
 		defer begin()
 		return enter(ctx)
 	}

@@ -10,12 +10,12 @@ import (
 
 // poller is the state of the search for work.
 type poller struct {
-	next    time.Time     // when the next poll is due
-	calm    time.Time     // only a wake-up starts a poll before this time
-	pause   time.Duration // the pause that will follow the next poll
-	hurried bool
-	running bool
-	last    time.Time // when the last poll began
+	next      time.Time     // when the next poll is due
+	notBefore time.Time     // only a wake-up starts a poll before this time
+	interval  time.Duration // the pause that will follow the next poll
+	immediate bool
+	running   bool
+	last      time.Time // when the last poll began
 	// offers are the free lanes with work, least recently served first.
 	offers []dialect.Candidate
 	// clean is true if the relay has been idle since before the last poll. checked is true if
@@ -23,25 +23,25 @@ type poller struct {
 	clean, checked bool
 }
 
-// After a slow poll, an idle relay pauses at least searchShare times its duration, up to patienceMost, so
+// After a slow poll, an idle relay pauses at least searchFactor times its duration, up to maxShortWait, so
 // that it does not load a busy server. A relay with traffic does not, or a distant server would multiply its latency.
 const (
-	searchSlow  = 5 * time.Millisecond
-	searchShare = 10
+	slowPoll     = 5 * time.Millisecond
+	searchFactor = 10
 )
 
 // pollNow makes the next poll start at once.
 func (d *driver) pollNow() {
-	d.polls.hurried = true
+	d.polls.immediate = true
 	d.pollSoon()
 }
 
 // pollSoon brings the next poll forward, since activity suggests that more work is coming.
 func (d *driver) pollSoon() {
 	p := &d.polls
-	p.pause = d.cfg.PollMin
+	p.interval = d.cfg.PollMin
 	p.clean = false
-	if soon := d.now.Add(p.pause); soon.Before(p.next) && d.enough == nil {
+	if soon := d.now.Add(p.interval); soon.Before(p.next) && d.enough == nil {
 		p.next = soon
 	}
 }
@@ -49,7 +49,7 @@ func (d *driver) pollSoon() {
 // searchTime returns how long a search of one lane took, from which callers compute a pause. The result is
 // capped, so that one very slow query pauses reads for at most Config.BreakerMax.
 func (d *driver) searchTime(began time.Time) time.Duration {
-	return min(d.now.Sub(began), d.cfg.BreakerMax/searchShare)
+	return min(d.now.Sub(began), d.cfg.BreakerMax/searchFactor)
 }
 
 // poll starts a poll when one is due, and claims the lanes that earlier polls have found.
@@ -63,15 +63,15 @@ func (d *driver) poll() {
 	}
 	d.claimOffers()
 	if d.draining() {
-		p.calm = p.last.Add(min(d.cfg.PollMax, patienceMost))
+		p.notBefore = p.last.Add(min(d.cfg.PollMax, maxShortWait))
 	}
 	d.endIfDone()
-	if d.ending || p.running || !p.hurried && (!d.reached(p.next) || !d.reached(p.calm)) {
+	if d.ending || p.running || !p.immediate && (!d.reachedOrWake(p.next) || !d.reachedOrWake(p.notBefore)) {
 		return
 	}
-	wait := d.relay.dice.Jitter(p.pause)
-	p.hurried = false
-	p.pause = min(2*p.pause, d.cfg.PollMax)
+	wait := d.relay.dice.Jitter(p.interval)
+	p.immediate = false
+	p.interval = min(2*p.interval, d.cfg.PollMax)
 	if d.enough != nil {
 		wait = max(wait, d.cfg.PollMax/2) // the caller of Drain reports new work
 	}
@@ -81,7 +81,7 @@ func (d *driver) poll() {
 			h.ready.wanted = true
 		}
 		d.read()
-		d.reached(p.next)
+		d.reachedOrWake(p.next)
 		return
 	}
 	d.startPoll()
@@ -120,7 +120,7 @@ func (d *driver) startPoll() {
 	}
 	floors := r.floors.ForPoll()
 	var found []dialect.Candidate
-	l := &look{State: r.ruling.state(), readable: r.ruling.readable, survey: d.surveyDue()}
+	l := &rulesRead{State: r.controls.state(), readable: r.controls.readable, survey: d.surveyDue()}
 	d.query(d.stop, "poll", func(ctx context.Context) (err error) {
 		if r.sweeper != nil {
 			found, err = r.sweeper.PollAbove(ctx, r.db, d.cfg.Owner, floors, len(r.lanes))
@@ -129,7 +129,7 @@ func (d *driver) startPoll() {
 		}
 		if err == nil {
 			r.observe(Polled{Lanes: len(found), Took: time.Since(began)})
-			err = r.lookAtRules(ctx, l)
+			err = r.readRules(ctx, l)
 		}
 		return err
 	}, func(err error) {
@@ -137,12 +137,12 @@ func (d *driver) startPoll() {
 			found = nil
 			l.survey = false
 		}
-		if took := d.now.Sub(began); took >= searchSlow && len(found) == 0 && len(d.holds) == 0 {
-			p.calm = d.now.Add(min(searchShare*took, patienceMost))
+		if took := d.now.Sub(began); took >= slowPoll && len(found) == 0 && len(d.holds) == 0 {
+			p.notBefore = d.now.Add(min(searchFactor*took, maxShortWait))
 		}
 		p.running = false
 		p.offers = slices.DeleteFunc(found, func(c dialect.Candidate) bool { return !d.noteCandidate(c) })
-		d.looked(l)
+		d.applyRules(l)
 		if isRefusal(err) {
 			d.refuse(err)
 		}
@@ -196,9 +196,9 @@ func (d *driver) endIfDone() {
 	r := d.relay
 	p := &d.polls
 	switch {
-	case d.enough == nil && !d.cfg.UntilEmpty, p.running, p.hurried, !d.idle():
+	case d.enough == nil && !d.cfg.UntilEmpty, p.running, p.immediate, !d.idle():
 	case !p.clean:
-		p.hurried = true
+		p.immediate = true
 	case d.enough != nil:
 		d.ending = true
 	case !p.checked:

@@ -14,8 +14,8 @@ import (
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// After a read that may have skipped thousands of rows, the lane waits readShare times the read's duration.
-const readShare = 4
+// After a read that may have skipped thousands of rows, the lane waits skipFactor times the read's duration.
+const skipFactor = 4
 
 // reader is the state of a hold's reads.
 type reader struct {
@@ -55,7 +55,7 @@ func (d *driver) read() {
 		free = free.Minus(h.window.Load).Minus(h.reserved)
 	}
 	for _, h := range d.holds {
-		if !h.leased || h.closed || h.reading || !h.doubted.IsZero() || !d.wantsReady(h) && !d.wantsDue(h) || !d.reached(h.lane.rest) || !d.mayRead(h) {
+		if !h.leased || h.closed || h.reading || !h.doubted.IsZero() || !d.wantsReady(h) && !d.wantsDue(h) || !d.reachedOrWake(h.lane.backoffUntil) || !d.mayRead(h) {
 			continue
 		}
 		before := h.window.Load
@@ -67,12 +67,12 @@ func (d *driver) read() {
 			h.due.more = h.due.more || h.due.wanted
 		case !h.trickle || d.wantsDue(h):
 			alone = append(alone, h)
-		case d.reached(d.roundAt):
+		case d.reachedOrWake(d.roundAt):
 			round = append(round, h)
 		}
 	}
 	n := int(max(0, min(int64(len(round)), int64(free.Rows), free.Bytes)))
-	d.short = n < len(round)
+	d.outOfBudget = n < len(round)
 	if n > 0 {
 		each := d.relay.fitting(d.relay.batch.Part(4)).AtMost(window.Load{Rows: free.Rows / n, Bytes: free.Bytes / int64(n)})
 		free = free.Minus(window.Load{Rows: n * each.Rows, Bytes: int64(n) * each.Bytes})
@@ -81,7 +81,7 @@ func (d *driver) read() {
 	for _, h := range alone {
 		want := share.Minus(h.window.Load)
 		if half := want.Part(2); half.AtMost(free) != half {
-			d.short = true
+			d.outOfBudget = true
 			continue
 		}
 		h.reading = true
@@ -96,13 +96,13 @@ func (d *driver) read() {
 		}
 	}
 	// A read under way may give its part of the budget back.
-	d.short = d.short && !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.reading })
-	if d.short {
+	d.outOfBudget = d.outOfBudget && !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.reading })
+	if d.outOfBudget {
 		d.reclaim(share.Part(2))
 	}
 }
 
-func (d *driver) wantsReady(h *hold) bool { return h.ready.wanted && d.reached(h.readyAt) }
+func (d *driver) wantsReady(h *hold) bool { return h.ready.wanted && d.reachedOrWake(h.readyAt) }
 
 // reading is a read of one lane.
 type reading struct {
@@ -161,7 +161,7 @@ func (d *driver) readReady(h *hold) {
 	}, func(err error) {
 		h.starved = d.add(r, &h.ready, full, err) == 0 && len(limit.Except) > 0
 		if h.starved {
-			h.readyAt = d.now.Add(min(readShare*d.now.Sub(r.began), patienceMost))
+			h.readyAt = d.now.Add(min(skipFactor*d.now.Sub(r.began), maxShortWait))
 		}
 		h.trickle = relay.rounder != nil && err == nil && !h.ready.more && len(limit.Except) == 0 && h.lane.pins.none()
 	})
@@ -184,7 +184,7 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 		round.Skip = h.window.AppendReady(round.Skip)
 	}
 	var more []int
-	d.roundAt = began.Add(patienceMost) // the next round waits for this one, but at most this long
+	d.roundAt = began.Add(maxShortWait) // the next round waits for this one, but at most this long
 	d.query(d.stop, "read ready", func(ctx context.Context) (err error) {
 		var rows []dialect.Row
 		rows, more, err = relay.rounder.ReadRound(ctx, relay.db, round)
@@ -227,7 +227,7 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 		h.unread = h.lastRead.IsZero()
 		return 0
 	case err != nil:
-		d.restLane(h, restMost)
+		d.backOff(h, maxBackoff)
 		h.active = time.Time{}
 		return 0
 	case full:
@@ -277,7 +277,7 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 	h.lane.failures = 0
 	h.active = d.now
 	h.lastRead = d.now
-	h.staleAt = d.now.Add(patience)
+	h.staleAt = d.now.Add(callWait)
 	return len(items)
 }
 

@@ -50,14 +50,14 @@ type Relay struct {
 	ran                           atomic.Bool
 	listed                        atomic.Bool // the relay could not withdraw from the list of relays
 	admission                     admission
-	news                          news
+	wakeUps                       wakeUps
 	clock                         clock
 	abandoned                     abandoned
 	sessions                      chan struct{}
 	size                          batchsize.Size // how many rows a read or settle may have within the server's limits
 	surfaces, purges, inboxPurges batchsize.Size
 	failover                      atomic.Bool  // an error suggests that the server has changed
-	expected                      atomic.Int64 // when the last message parked without a counted attempt is due, as time since created
+	lastDue                       atomic.Int64 // when the last message parked without a counted attempt is due, as time since created
 
 	// Only the driver uses these, apart from their atomic fields. They last from one Drain to the next.
 	dice     backoff.Dice
@@ -65,7 +65,7 @@ type Relay struct {
 	floors   *floors.Floors
 	classes  *class.Set
 	gates    *gate.Set
-	ruling   ruling
+	controls controls
 	shelves  shelves
 	single   bool // no other relay is listed; see driver.alone
 	rosterAt time.Time
@@ -96,7 +96,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	r := &Relay{
 		outbox: o, db: o.DB(), store: o.Store(), classify: o.Dialect().Classify,
 		publisher: p, cfg: cfg, observe: cfg.Observer.Observe, created: time.Now(),
-		news: news{signal: make(chan struct{}, 1)}, lanes: make([]lane, lanes), floors: floors.New(lanes),
+		wakeUps: wakeUps{signal: make(chan struct{}, 1)}, lanes: make([]lane, lanes), floors: floors.New(lanes),
 	}
 	r.dice = r.newDice("driver")
 	r.sweeper, _ = dialect.As[dialect.Sweeper](r.store)
@@ -116,7 +116,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 		destination = p.Destination
 		r.gates = gate.New(p.Destination)
 	}
-	r.classes = class.New(class.Config{Calls: calls, Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Destination: destination, Report: r.reportPause})
+	r.classes = class.New(class.Config{Calls: calls, Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Destination: destination, Report: r.reportBreaker})
 	return r, nil
 }
 

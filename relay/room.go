@@ -31,7 +31,7 @@ func (d *driver) makeRoom(h *hold, share window.Load) bool {
 	if w.Waiting == 0 || !d.stale(h) {
 		return false
 	}
-	if w.Flowing() && !w.Load.Below(share.Part(4)) && d.now.Sub(h.lastRead) < patienceMost {
+	if w.Flowing() && !w.Load.Below(share.Part(4)) && d.now.Sub(h.lastRead) < maxShortWait {
 		return false
 	}
 	if slices.ContainsFunc(w.Queues(), func(q *window.Queue) bool { return q.Kind == window.Ready && q.Len() > 0 }) {
@@ -41,19 +41,19 @@ func (d *driver) makeRoom(h *hold, share window.Load) bool {
 	return w.Load.Below(half) || w.Load.Rows == w.Waiting && w.Load.Below(share)
 }
 
-// stale reports whether a lane has waited too long for its calls. After returning true, it returns false for patience.
+// stale reports whether a lane has waited too long for its calls. After returning true, it returns false for callWait.
 func (d *driver) stale(h *hold) bool {
-	if !d.reached(h.staleAt) {
+	if !d.reachedOrWake(h.staleAt) {
 		return false
 	}
-	h.staleAt = d.now.Add(patience)
-	return !d.reached(h.staleAt)
+	h.staleAt = d.now.Add(callWait)
+	return !d.reachedOrWake(h.staleAt)
 }
 
 // reclaim trims the windows of lanes with slow calls, so that other lanes have room to read.
 func (d *driver) reclaim(most window.Load) {
 	for _, h := range d.holds {
-		if h.window.Waiting > 0 && d.reached(h.lastRead.Add(patience)) && d.trim(h, most, window.Ready, window.Retry, window.Suspect) {
+		if h.window.Waiting > 0 && d.reachedOrWake(h.lastRead.Add(callWait)) && d.trim(h, most, window.Ready, window.Retry, window.Suspect) {
 			d.wake = d.now
 		}
 	}

@@ -16,8 +16,8 @@ import (
 // This file learns operators' rules, and confirms them. Each poll brings their stamp, so a relay reads
 // them only when they change, and always before it claims a lane.
 
-// ruling is what a relay knows about the rules.
-type ruling struct {
+// controls is what a relay knows about the rules.
+type controls struct {
 	rules    []control.Rule
 	handlers control.Handlers
 	readable bool // the last poll has brought a stamp
@@ -32,10 +32,10 @@ type ruling struct {
 	renewAt    time.Time // when to check that the confirmation is still there
 }
 
-func (c *ruling) state() control.State { return control.State{Rules: c.rules, Handlers: c.handlers} }
+func (c *controls) state() control.State { return control.State{Rules: c.rules, Handlers: c.handlers} }
 
-// look is the part of a poll that reads rules and shelves.
-type look struct {
+// rulesRead is the part of a poll that reads rules and shelves.
+type rulesRead struct {
 	control.State
 	readable, changed bool // changed is about the rules
 	// survey reports whether to read the shelves, and afterwards whether that was done.
@@ -43,9 +43,9 @@ type look struct {
 	shelves []dialect.LaneShelf
 }
 
-// lookAtRules runs after a poll. It fails if the rules have changed and cannot be read, unless a grant is missing.
+// readRules runs after a poll. It fails if the rules have changed and cannot be read, unless a grant is missing.
 // It also fails if the relay is refused.
-func (r *Relay) lookAtRules(ctx context.Context, l *look) error {
+func (r *Relay) readRules(ctx context.Context, l *rulesRead) error {
 	var stamp int64
 	if r.controller != nil {
 		stamp, l.readable = r.controller.Stamp()
@@ -75,10 +75,10 @@ func (r *Relay) lookAtRules(ctx context.Context, l *look) error {
 	return nil
 }
 
-// looked takes the result of a look.
-func (d *driver) looked(l *look) {
-	d.relay.ruling.readable = l.readable
-	d.relay.ruling.handlers = l.Handlers
+// applyRules takes the result of a look.
+func (d *driver) applyRules(l *rulesRead) {
+	d.relay.controls.readable = l.readable
+	d.relay.controls.handlers = l.Handlers
 	if l.changed {
 		d.follow(l.Rules)
 	}
@@ -90,7 +90,7 @@ func (d *driver) looked(l *look) {
 // doubt stops a lane whose claim has come so late that an operator who waits for the relays may have missed it.
 // The lane is read only after the next poll, which shows whether the rules have changed.
 func (d *driver) doubt(h *hold) {
-	if c := &d.relay.ruling; c.readable && d.now.Sub(c.polled) > control.ClaimWithin {
+	if c := &d.relay.controls; c.readable && d.now.Sub(c.polled) > control.ClaimWithin {
 		h.doubted = d.now
 		d.pollNow()
 	}
@@ -99,7 +99,7 @@ func (d *driver) doubt(h *hold) {
 // reassure ends the doubts that a poll has settled. If it has failed, those lanes are left to other relays.
 func (d *driver) reassure(began time.Time, err error) {
 	if err == nil {
-		d.relay.ruling.polled = began
+		d.relay.controls.polled = began
 	}
 	for _, h := range d.holds {
 		if !h.doubted.IsZero() && !began.Before(h.doubted) {
@@ -115,10 +115,10 @@ func (d *driver) reassure(began time.Time, err error) {
 func (d *driver) follow(rules []control.Rule) {
 	r := d.relay
 	now := d.relay.clock.now()
-	r.ruling.rules = rules
-	r.ruling.followed = d.now
+	r.controls.rules = rules
+	r.controls.followed = d.now
 	r.gates.Update(rules, now)
-	r.ruling.halted.Store(r.gates.Halted())
+	r.controls.halted.Store(r.gates.Halted())
 	for _, h := range d.holds {
 		h.window.Regroup(func(it *window.Item) { it.Gate = r.gates.Of(it.Row.Topic, it.Row.Type) })
 	}
@@ -136,7 +136,7 @@ func (d *driver) follow(rules []control.Rule) {
 // followHalt closes a hold while the whole outbox is paused. If a call outlasts the pause, the hold opens again,
 // so that the lane's other keys do not wait for that call.
 func (d *driver) followHalt(h *hold) {
-	switch halted := d.relay.ruling.halted.Load(); {
+	switch halted := d.relay.controls.halted.Load(); {
 	case halted && !h.closed:
 		h.close()
 		h.halted = true
@@ -150,8 +150,8 @@ func (d *driver) followHalt(h *hold) {
 // endPauses applies the rules again when a pause ends by itself.
 func (d *driver) endPauses() {
 	r := d.relay
-	if end := r.gates.NextEnd(); !end.IsZero() && d.reached(r.clock.local(end)) {
-		d.follow(r.ruling.rules)
+	if end := r.gates.NextEnd(); !end.IsZero() && d.reachedOrWake(r.clock.local(end)) {
+		d.follow(r.controls.rules)
 		r.shelves.surveyAt = time.Time{}
 		d.pollNow()
 	}
@@ -161,14 +161,14 @@ func (d *driver) endPauses() {
 // does not depend on that, so its failures are not [Erred] events.
 func (d *driver) confirm() {
 	r := d.relay
-	c := &d.relay.ruling
+	c := &d.relay.controls
 	stamp := c.state().Stamp()
 	noRules := len(c.rules) == 0
 	current := c.confirmed != nil && *c.confirmed == stamp
 	switch {
 	case !c.readable, c.confirming, current && (noRules || d.now.Before(c.renewAt)), d.cfg.UntilEmpty && noRules:
 		return
-	case d.stop.Err() != nil, !d.reached(c.confirmAt), slices.ContainsFunc(d.holds, d.publishesPaused):
+	case d.stop.Err() != nil, !d.reachedOrWake(c.confirmAt), slices.ContainsFunc(d.holds, d.publishesPaused):
 		return
 	}
 	c.confirming = true
@@ -188,7 +188,7 @@ func (d *driver) confirm() {
 				return
 			}
 			c.failures++
-			c.confirmAt = d.now.Add(backoff.Ceiling(c.failures, patienceMost, recheckEvery))
+			c.confirmAt = d.now.Add(backoff.Ceiling(c.failures, maxShortWait, recheckEvery))
 		}
 	})
 }
@@ -197,14 +197,14 @@ func (d *driver) confirm() {
 // may also handle its predecessors, and knows only the pauses from when it began.
 func (d *driver) publishesPaused(h *hold) bool {
 	return slices.ContainsFunc(h.calls, func(c *call) bool {
-		unaware := c.Flow.Class.Rules != nil && !c.Began.After(d.relay.ruling.followed)
+		unaware := c.Flow.Class.Rules != nil && !c.Began.After(d.relay.controls.followed)
 		return slices.ContainsFunc(c.items, func(it *window.Item) bool { return it.Gate.Paused() || unaware && it.Row.Revision > 0 })
 	})
 }
 
 // leave deletes the relay's confirmation at the end of a run. If that fails, another relay does it later.
 func (r *Relay) leave(ctx context.Context) {
-	if r.ruling.confirmed != nil {
+	if r.controls.confirmed != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.cfg.Grace, time.Second))
 		defer cancel()
 		_ = control.Leave(ctx, r.controller, r.db, r.cfg.Owner)

@@ -66,13 +66,13 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 // watched message starts beside a suspect, since it may be the one that ends the process.
 func (d *driver) admits(h *hold, q *window.Queue) bool {
 	return q.Len() > 0 && d.wait(q.Front()) <= 0 && q.Gate.Allows(q.Front().Parked()) > 0 &&
-		(d.search.call == nil || !q.Front().Watched) && d.mayCall(h, q.Flow.Class)
+		(d.suspects.call == nil || !q.Front().Watched) && d.mayCall(h, q.Flow.Class)
 }
 
 // wait returns how long a pause keeps a message from being tried. Only the broker can pause a new message.
 func (d *driver) wait(it *window.Item) time.Duration {
 	if it.Parked() {
-		return it.Flow.Class.Wait(d.now, it.Due)
+		return it.Flow.Class.SweepOrWait(d.now, it.Due)
 	}
 	return it.Flow.Class.Asked(d.now)
 }
@@ -81,14 +81,14 @@ func (d *driver) wait(it *window.Item) time.Duration {
 // may queue a lane's calls, so another one helps only when the last is slow.
 func (d *driver) laneHasRoom(h *hold) bool {
 	n := len(h.calls)
-	return !d.relay.ordered || n == 0 || n < d.relay.concurrency && d.reached(h.calls[n-1].Began.Add(patience))
+	return !d.relay.ordered || n == 0 || n < d.relay.concurrency && d.reachedOrWake(h.calls[n-1].Began.Add(callWait))
 }
 
 // flowHasRoom reports whether a queue's flow may have another call. It must leave calls, and room in the window, to other flows.
 func (d *driver) flowHasRoom(h *hold, q *window.Queue) bool {
 	f := q.Flow
 	switch at, ok := f.NextCall(); {
-	case !ok, !d.reached(at), q.Kind == window.Retry && f.Class.IsProbe(q.Front().Due) && !f.Idle():
+	case !ok, !d.reachedOrWake(at), q.Kind == window.Retry && f.Class.IsProbe(q.Front().Due) && !f.Idle():
 		return false
 	case !d.relay.ordered:
 		return !f.Yields() || !f.Greedy() && 2*len(h.calls) < d.relay.batch.Rows
@@ -120,7 +120,7 @@ func (d *driver) pick(h *hold, q *window.Queue) []*window.Item {
 	fits := func(it *window.Item) bool {
 		f := it.Flow
 		return it.Kind == q.Kind && it.Gate == q.Gate && !d.expired(it) && f.Class.Rules == nil &&
-			(f == q.Flow || !q.Flow.Failed() && !f.Failed() && !f.Class.Paused(d.now))
+			(f == q.Flow || !q.Flow.Failed() && !f.Failed() && !f.Class.BreakerOpen(d.now))
 	}
 	items := q.Take(n)
 	for _, other := range h.window.Queues() {
@@ -138,7 +138,7 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 	h.calls = append(h.calls, c)
 	h.turn.called = true
 	h.window.Served(q)
-	h.feed.barren = h.feed.barren && q.Kind == window.Ready
+	h.unshelver.untried = h.unshelver.untried && q.Kind == window.Ready
 	q.Gate.Spend(len(items))
 	if q.Gate.MaxAge() > 0 {
 		for _, it := range items {

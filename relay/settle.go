@@ -30,15 +30,15 @@ func (d *driver) settle() {
 		finished := h.window.Waiting == 0
 		backlog := h.ready.more || h.due.more
 		switch {
-		case h.lost, d.search.call != nil, finished && (backlog || h.closed || d.ending || d.short || h.urgent),
-			d.short && d.reached(h.outcome.Add(patience)), backlog && d.reached(h.outcome.Add(every)):
+		case h.lost, d.suspects.call != nil, finished && (backlog || h.closed || d.ending || d.outOfBudget || h.urgent),
+			d.outOfBudget && d.reachedOrWake(h.outcome.Add(callWait)), backlog && d.reachedOrWake(h.outcome.Add(every)):
 			d.settleLane(h, h.collect())
 		case !backlog:
 			round = append(round, h)
-			due = due || finished || d.reached(h.outcome.Add(every))
+			due = due || finished || d.reachedOrWake(h.outcome.Add(every))
 		}
 	}
-	if due && d.reached(d.settleAt) {
+	if due && d.reachedOrWake(d.settleAt) {
 		d.settleAt = d.now.Add(every)
 		d.settleRound(round)
 	}
@@ -96,7 +96,7 @@ func (d *driver) settleRound(holds []*hold) {
 }
 
 func (d *driver) settleLane(h *hold, items []*window.Item) {
-	s := &settler{relay: d.relay, lease: h.lease, trail: h.trail, unkept: h.lane.unkept}
+	s := &settler{relay: d.relay, lease: h.lease, trail: h.trail, archiveFailed: h.lane.archiveFailed}
 	for _, it := range items {
 		if h.lane.pins.has(&it.Row) {
 			s.pinned = append(s.pinned, it)
@@ -116,7 +116,7 @@ func (d *driver) settleLane(h *hold, items []*window.Item) {
 func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 	h.settling = false
 	h.published = h.published + accepted(s.stored)
-	h.lane.unkept = s.unkept
+	h.lane.archiveFailed = s.archiveFailed
 	if s.err != nil {
 		h.unsettled += accepted(items) - accepted(s.stored)
 		d.lose(h)
@@ -128,7 +128,7 @@ func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 	for _, it := range s.stored {
 		pins.remove(&it.Row)
 		if _, postponed := later(it.Err); it.Outcome == window.Failed && !it.Counted && !postponed { // the database counts its delay from the settle
-			r.expected.Store(max(r.expected.Load(), int64(d.now.Sub(r.created)+it.Delay+time.Millisecond)))
+			r.lastDue.Store(max(r.lastDue.Load(), int64(d.now.Sub(r.created)+it.Delay+time.Millisecond)))
 		}
 		if untried(it.Err) && it.Delay == 0 { // it is still owed its first try
 			it.Flow.Class.Sweep(d.now)

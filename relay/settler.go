@@ -29,8 +29,8 @@ type settler struct {
 	// refused lists the groups of items that a constraint or the server's limit kept from being settled; see units.
 	refused      [][]*window.Item
 	refusal, err error
-	// unkept reports whether the last settle had to delete its messages without copying them to the done table.
-	unkept bool
+	// archiveFailed reports whether the last settle had to delete its messages without copying them to the done table.
+	archiveFailed bool
 }
 
 // store settles the items. If a constraint or the server's limit refuses the settle, store splits
@@ -86,8 +86,8 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 	what := settlement(items, r.cfg.Retention != NoRetention)
 	for try := 1; ctx.Err() == nil && !what.Empty(); try++ {
 		err := s.once(ctx, what, r.cfg.settleTimeout(try))
-		s.unkept = s.unkept && err != nil
-		if !s.unkept { // if the done table failed last time, it is a likelier cause than the size
+		s.archiveFailed = s.archiveFailed && err != nil
+		if !s.archiveFailed { // if the done table failed last time, it is a likelier cause than the size
 			err = r.shrink(ctx, len(items), err)
 		}
 		if err == nil || errors.Is(err, errLeaseLost) || errors.Is(err, errTooLarge) {
@@ -98,14 +98,14 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 		// disk, is first retried for the length of a lease.
 		class := r.classify(err)
 		over := batchsize.OverLimit(ctx, r.store, err)
-		late := time.Since(s.began) > r.cfg.Lease || over && (s.unkept || slices.Contains(s.pinned, items[0]))
+		late := time.Since(s.began) > r.cfg.Lease || over && (s.archiveFailed || slices.Contains(s.pinned, items[0]))
 		if what.Archive && ctx.Err() == nil && (class == dialect.Other || class == dialect.Missing || class == dialect.Transient && late) {
 			bare := what
 			archiveErr := err
 			bare.Archive = false
 			err = s.once(ctx, bare, r.cfg.Lease)
 			if err == nil {
-				s.unkept = true
+				s.archiveFailed = true
 				if over {
 					r.size.Reset() // the timeouts came from a lock on the done table, not from the size
 				}
@@ -116,7 +116,7 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 		if errors.Is(err, errLeaseLost) || errors.Is(err, dialect.ErrConstraint) || late && batchsize.OverLimit(ctx, r.store, err) {
 			return r.shrink(ctx, len(items), err)
 		}
-		backoff.Sleep(ctx, r.newDice(fmt.Sprint(s.lease, try)).Retry(try, 10*time.Millisecond, restMost))
+		backoff.Sleep(ctx, r.newDice(fmt.Sprint(s.lease, try)).Retry(try, 10*time.Millisecond, maxBackoff))
 	}
 	return context.Cause(ctx)
 }

@@ -35,22 +35,22 @@ func (d *driver) handOver() {
 			d.wake = d.now
 		}
 		unknown := h.unread || h.reading && h.lastRead.IsZero()
-		switch backlog := h.ready.more || h.due.more || h.feed.more || h.window.Waiting > 0 && (d.ending || d.relay.classes.Busy()); {
+		switch backlog := h.ready.more || h.due.more || h.unshelver.more || h.window.Waiting > 0 && (d.ending || d.relay.classes.Busy()); {
 		case !backlog && !unknown:
 			h.turn.behind = time.Time{}
 		case h.turn.behind.IsZero():
 			h.turn.behind = d.now
 		}
-		if h.busy() || !h.closed && !d.ending && !d.cfg.UntilEmpty && !d.reached(h.active.Add(d.cfg.keep())) {
+		if h.busy() || !h.closed && !d.ending && !d.cfg.UntilEmpty && !d.reachedOrWake(h.active.Add(d.cfg.keepIdle())) {
 			continue
 		}
 		switch {
 		case d.inTrouble(h) && !d.alone():
 			h.lane.yielded = d.yieldEnd(h)
-		case h.lastRead.IsZero() && h.active.IsZero() && !d.now.Before(h.lane.rest):
+		case h.lastRead.IsZero() && h.active.IsZero() && !d.now.Before(h.lane.backoffUntil):
 			// The poll saw work that cannot be done yet, such as a scheduled message that
 			// waits for an open transaction.
-			d.restLane(h, d.cfg.PollMax)
+			d.backOff(h, d.cfg.PollMax)
 		}
 		d.release(h)
 	}
@@ -61,7 +61,7 @@ func (d *driver) turnOver(h *hold) bool { return d.behindForTurn(h) || d.failedF
 // behindForTurn reports whether the lane has had a backlog for a turn. A lane with messages gets at least one call.
 func (d *driver) behindForTurn(h *hold) bool {
 	t := &h.turn
-	return !t.behind.IsZero() && !h.lastRead.IsZero() && (t.called || h.window.Waiting == 0) && d.reached(t.behind.Add(d.cfg.Turn))
+	return !t.behind.IsZero() && !h.lastRead.IsZero() && (t.called || h.window.Waiting == 0) && d.reachedOrWake(t.behind.Add(d.cfg.Turn))
 }
 
 // noteTrouble records that the lane has a message of the class for at least the time wait, in case this relay cannot publish that class.
@@ -82,8 +82,8 @@ func (d *driver) noteTrouble(h *hold, c *class.Class, wait time.Duration) {
 // yieldEnd returns until when to leave a failing lane to other relays: long enough for a busy one to take it. A class
 // counts as failing even after its last message has died, so the time since then is deducted.
 func (d *driver) yieldEnd(h *hold) time.Time {
-	gone := max(0, d.now.Sub(h.turn.lasts)-d.cfg.keep()) // a waiting message is noted only once per poll
-	return d.now.Add(2*d.cfg.offer() - gone)
+	gone := max(0, d.now.Sub(h.turn.lasts)-d.cfg.keepIdle()) // a waiting message is noted only once per poll
+	return d.now.Add(2*d.cfg.yieldTime() - gone)
 }
 
 func (d *driver) inTrouble(h *hold) bool {
@@ -93,15 +93,15 @@ func (d *driver) inTrouble(h *hold) bool {
 // failedForTurn reports whether a class has failed in the lane for a turn. That turn is at least as long
 // as the rest that follows, so that a lane that fails in every relay still has an owner.
 func (d *driver) failedForTurn(h *hold) bool {
-	return d.inTrouble(h) && !d.alone() && d.reached(h.turn.troubled.Add(max(d.cfg.Turn, 2*d.cfg.offer())))
+	return d.inTrouble(h) && !d.alone() && d.reachedOrWake(h.turn.troubled.Add(max(d.cfg.Turn, 2*d.cfg.yieldTime())))
 }
 
 // hasSlowCall reports whether one of the lane's calls has taken so long that a handover should not wait for it.
 func (d *driver) hasSlowCall(h *hold) bool {
-	if len(h.calls) == 0 || !d.reached(h.calls[0].Began.Add(class.Quick)) {
+	if len(h.calls) == 0 || !d.reachedOrWake(h.calls[0].Began.Add(class.Quick)) {
 		return false
 	}
-	return d.alone() || d.reached(h.calls[0].Began.Add(class.Quick+2*h.turn.took))
+	return d.alone() || d.reachedOrWake(h.calls[0].Began.Add(class.Quick+2*h.turn.took))
 }
 
 // overtime returns how long a lane that yields its calls has had its backlog, or 0 if it does not yield.
@@ -128,7 +128,7 @@ func (d *driver) mayCall(h *hold, c *class.Class) bool {
 
 // finishesBatch reports whether the lane has messages that it read a moment ago.
 func (d *driver) finishesBatch(h *hold) bool {
-	return h.window.Waiting > 0 && !d.reached(h.lastRead.Add(class.Quick))
+	return h.window.Waiting > 0 && !d.reachedOrWake(h.lastRead.Add(class.Quick))
 }
 
 // mayRead reports whether the lane's turn allows a read.
@@ -138,10 +138,10 @@ func (d *driver) mayRead(h *hold) bool { return !d.turnOver(h) || len(h.calls) >
 // relay whose calls all hang claims nothing.
 func (d *driver) mayClaim(l *lane) bool {
 	switch classes := d.relay.classes; {
-	case !d.reached(l.rest), classes.Free() == 0 && d.answered.Before(l.freeSince):
+	case !d.reachedOrWake(l.backoffUntil), classes.Free() == 0 && d.answered.Before(l.freeSince):
 		return false
 	default:
-		return d.reached(l.yielded) && (!classes.Busy() || d.reached(l.freeSince.Add(d.cfg.offer()))) || d.alone()
+		return d.reachedOrWake(l.yielded) && (!classes.Busy() || d.reachedOrWake(l.freeSince.Add(d.cfg.yieldTime()))) || d.alone()
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 // This file moves the messages that a pause or a pace keeps back out of the way, and brings them back. A shelf
 // is open unless its rule is a pause.
 
-// linger is how long a message waits in its window for a token of its pace.
-const linger = time.Second
+// tokenWait is how long a message waits in its window for a token of its pace.
+const tokenWait = time.Second
 
 // shelves is what a relay knows about all lanes' shelves.
 type shelves struct {
@@ -27,8 +27,8 @@ type shelves struct {
 	some, open atomic.Bool
 }
 
-// feed is the state of a hold's shelves.
-type feed struct {
+// unshelver is the state of a hold's shelves.
+type unshelver struct {
 	open bool // the lane has messages on an open shelf
 	more bool // that shelf has no pace, so they are a backlog
 	// The rest describes the last time that the lane took messages off a shelf.
@@ -36,12 +36,12 @@ type feed struct {
 	expired         int // the parked messages that have expired since
 	began           time.Time
 	running, unread bool // it is under way; no read has followed it
-	barren          bool // no retry was tried since
+	untried         bool // no retry was tried since
 }
 
 // mustShelve reports whether a message cannot wait in its window: it is paused, or has no token and is in the way or has waited enough.
 func (d *driver) mustShelve(h *hold, it *window.Item) bool {
-	return it.Gate.Paused() || it.Gate.Allows(it.Parked()) == 0 && (h.ready.more || h.starved && it.Parked() || d.reached(it.Read.Add(linger)))
+	return it.Gate.Paused() || it.Gate.Allows(it.Parked()) == 0 && (h.ready.more || h.starved && it.Parked() || d.reachedOrWake(it.Read.Add(tokenWait)))
 }
 
 // shelve parks a message until its rule lets it go. That spends no attempt.
@@ -66,11 +66,11 @@ func (d *driver) noteShelf(l *lane, shelf int) {
 func (d *driver) surveyDue() bool {
 	s := &d.relay.shelves
 	ends := (d.enough != nil || d.cfg.UntilEmpty) && d.polls.clean
-	return !s.surveyed || (len(d.relay.ruling.rules) > 0 || s.some.Load()) && (ends || !d.now.Before(s.surveyAt))
+	return !s.surveyed || (len(d.relay.controls.rules) > 0 || s.some.Load()) && (ends || !d.now.Before(s.surveyAt))
 }
 
 // survey reads the shelves, and reports whether it could. It also deletes the rules that nothing needs any more.
-func (r *Relay) survey(ctx context.Context, l *look) bool {
+func (r *Relay) survey(ctx context.Context, l *rulesRead) bool {
 	var err error
 	l.shelves, err = control.Shelves(ctx, r.controller, r.db, r.cfg.Owner)
 	if err == nil && len(l.Rules) > 0 {
@@ -125,15 +125,15 @@ func (d *driver) surveyed(found []dialect.LaneShelf) {
 	s.surveyed = true
 	s.surveyAt = d.now.Add(time.Second)
 	if open {
-		s.surveyAt = d.now.Add(patienceMost)
+		s.surveyAt = d.now.Add(maxShortWait)
 	}
 }
 
-// feed takes messages off the open shelves of the held lanes: a batch at a time, or as many as the shelf's pace has tokens.
-func (d *driver) feed() {
+// unshelveAll takes messages off the open shelves of the held lanes: a batch at a time, or as many as the shelf's pace has tokens.
+func (d *driver) unshelveAll() {
 	gates := d.relay.gates
 	for _, h := range d.holds {
-		f := &h.feed
+		f := &h.unshelver
 		f.open = false
 		f.more = false
 		if h.closed || d.ending {
@@ -164,10 +164,10 @@ func (d *driver) feed() {
 // likelyExpired returns how many messages to take off a paced shelf without tokens, since expired ones need none. While a
 // lane's messages expire, it takes twice as many each time. If those of other lanes do, it looks once a second.
 func (d *driver) likelyExpired(h *hold, p *gate.Pace) int {
-	switch f := &h.feed; {
+	switch f := &h.unshelver; {
 	case f.shelf == p.Shelf && f.expired > 0:
 		return 2 * f.expired
-	case p.Expired.After(f.began) && d.reached(f.began.Add(linger)):
+	case p.Expired.After(f.began) && d.reachedOrWake(f.began.Add(tokenWait)):
 		return 1
 	}
 	return 0
@@ -175,21 +175,21 @@ func (d *driver) likelyExpired(h *hold, p *gate.Pace) int {
 
 // mayUnshelve reports whether a lane has read what it last took off a shelf. During an outage it takes little.
 func (d *driver) mayUnshelve(h *hold) bool {
-	f := &h.feed
-	return h.leased && !f.running && !f.unread && !h.reading && !d.turnOver(h) && d.reached(h.lane.rest) &&
-		(!f.barren || f.expired > 0 || len(h.lane.hidden) == 0 || d.reached(f.began.Add(linger)))
+	f := &h.unshelver
+	return h.leased && !f.running && !f.unread && !h.reading && !d.turnOver(h) && d.reachedOrWake(h.lane.backoffUntil) &&
+		(!f.untried || f.expired > 0 || len(h.lane.hidden) == 0 || d.reachedOrWake(f.began.Add(tokenWait)))
 }
 
 func (d *driver) unshelve(h *hold, shelf, n int) {
 	r := d.relay
-	f := &h.feed
+	f := &h.unshelver
 	l := h.lane
 	f.shelf = shelf
 	f.rows = n
 	f.expired = 0
 	f.began = d.now
 	f.running = true
-	f.barren = true
+	f.untried = true
 	moved := 0
 	held := true
 	more := false
@@ -206,7 +206,7 @@ func (d *driver) unshelve(h *hold, shelf, n int) {
 		case err != nil:
 			f.unread = true
 			h.due.wanted = true // it may have taken effect
-			l.dueAt = d.now.Add(linger)
+			l.dueAt = d.now.Add(tokenWait)
 			return
 		case !held:
 			d.lose(h)
@@ -225,4 +225,4 @@ func (d *driver) unshelve(h *hold, shelf, n int) {
 
 // Shelved reports whether messages wait for a pause or a pace, or the whole outbox is paused, as far as the relay
 // knows. Nothing signals the end of that, so a caller of [Relay.Drain] should call it again about every second meanwhile.
-func (r *Relay) Shelved() bool { return r.shelves.some.Load() || r.ruling.halted.Load() }
+func (r *Relay) Shelved() bool { return r.shelves.some.Load() || r.controls.halted.Load() }

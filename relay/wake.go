@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// news holds the wake-ups that other goroutines leave for the driver.
-type news struct {
+// wakeUps holds the wake-ups that other goroutines leave for the driver.
+type wakeUps struct {
 	signal chan struct{}
 
 	mu    sync.Mutex
@@ -20,7 +20,7 @@ func (r *Relay) Wake() { r.WakeLanes(nil) }
 // WakeLanes is [Relay.Wake] for new messages in known lanes. The relay reads the lanes that it
 // holds without a poll. It suits [outbox.Outbox.OnWakeLanes]; Run subscribes it to the relay's own outbox.
 func (r *Relay) WakeLanes(lanes []int) {
-	n := &r.news
+	n := &r.wakeUps
 	n.mu.Lock()
 	if len(lanes) == 0 || slices.Min(lanes) < 0 || slices.Max(lanes) >= len(r.lanes) || len(n.lanes) > 4*len(r.lanes) {
 		n.all = true
@@ -32,7 +32,7 @@ func (r *Relay) WakeLanes(lanes []int) {
 }
 
 // ring makes the driver take a step.
-func (n *news) ring() {
+func (n *wakeUps) ring() {
 	select {
 	case n.signal <- struct{}{}:
 	default:
@@ -41,7 +41,7 @@ func (n *news) ring() {
 
 // takeWakeUps handles the pending wake-ups.
 func (d *driver) takeWakeUps() {
-	n := &d.relay.news
+	n := &d.relay.wakeUps
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, lane := range n.lanes {

@@ -17,7 +17,7 @@ type Class struct {
 	fresh, retries           Flow
 	used, accepted, answered time.Time
 
-	pauses         int       // the pauses in a row, or 0
+	trips          int       // the pauses in a row, or 0
 	since, probeAt time.Time // when the outage began, and when its last pause ends
 	sweep          time.Time // retries that were due by this time are tried in spite of the pause
 	asked          time.Time // the end of the pause that the broker asked for
@@ -38,11 +38,11 @@ func (c *Class) working(now time.Time) bool { return now.Sub(c.accepted) < c.set
 
 // Failing reports whether this relay cannot publish the class: it is paused, or fails and has had no success lately.
 func (c *Class) Failing(now time.Time) bool {
-	return c.Paused(now) || (c.fresh.failed || c.retries.failed) && !c.working(now)
+	return c.BreakerOpen(now) || (c.fresh.failed || c.retries.failed) && !c.working(now)
 }
 
-// Paused reports whether the class's retries are paused.
-func (c *Class) Paused(now time.Time) bool { return c.pauses > 0 || c.Asked(now) > 0 }
+// BreakerOpen reports whether the class's retries are paused.
+func (c *Class) BreakerOpen(now time.Time) bool { return c.trips > 0 || c.Asked(now) > 0 }
 
 // Asked returns the rest of the pause that the broker asked for. Nothing is tried during it.
 func (c *Class) Asked(now time.Time) time.Duration {
@@ -52,10 +52,10 @@ func (c *Class) Asked(now time.Time) time.Duration {
 	return max(0, c.asked.Sub(now), c.destination.asked.Sub(now))
 }
 
-// Wait returns how long a retry that came due at the given time must wait. After each pause, any one retry
+// SweepOrWait returns how long a retry that came due at the given time must wait. After each pause, any one retry
 // is tried: the probe. In case the probes meet only bad messages, a sweep tries each retry once: when the
 // outage begins, and whenever it has lasted four times as long.
-func (c *Class) Wait(now, due time.Time) time.Duration {
+func (c *Class) SweepOrWait(now, due time.Time) time.Duration {
 	if now.Sub(c.sweep) >= max(firstSweep*c.set.cfg.Most, 3*c.sweep.Sub(c.since)) {
 		c.sweep = now
 	}
@@ -66,7 +66,7 @@ func (c *Class) Wait(now, due time.Time) time.Duration {
 }
 
 // IsProbe reports whether a retry that came due at the given time can be tried only as a probe, which goes alone.
-func (c *Class) IsProbe(due time.Time) bool { return c.pauses > 0 && !due.Before(c.sweep) }
+func (c *Class) IsProbe(due time.Time) bool { return c.trips > 0 && !due.Before(c.sweep) }
 
 // Sweep gives each retry that is due by now a try, because some were parked without one.
 func (c *Class) Sweep(now time.Time) { c.sweep = now.Add(1) }
@@ -80,7 +80,7 @@ func (c *Class) Answered(now time.Time) {
 	d := c.destination
 	c.answered = now
 	d.answered = now
-	c.resume()
+	c.closeBreaker()
 	if !d.reported {
 		return
 	}
@@ -88,8 +88,8 @@ func (c *Class) Answered(now time.Time) {
 	c.set.cfg.Report(Change{Destination: d.name})
 }
 
-func (c *Class) resume() {
-	c.pauses = 0
+func (c *Class) closeBreaker() {
+	c.trips = 0
 	if c.reported {
 		c.reported = false
 		c.set.cfg.Report(Change{Topic: c.topic, Class: c.Name})
@@ -108,9 +108,9 @@ type Outage struct {
 	Asked time.Duration
 }
 
-// Pause records an outage, and returns how long to park its message. That does not include the class's
+// RecordOutage records an outage, and returns how long to park its message. That does not include the class's
 // pause, because another relay or the next run may be able to publish the message.
-func (f *Flow) Pause(now time.Time, o Outage) time.Duration {
+func (f *Flow) RecordOutage(now time.Time, o Outage) time.Duration {
 	c := f.Class
 	cfg := &f.Class.set.cfg
 	o.Local = o.Local || c.Name != ""
@@ -123,16 +123,16 @@ func (f *Flow) Pause(now time.Time, o Outage) time.Duration {
 		}
 	}
 	switch {
-	case c.pauses > 0:
+	case c.trips > 0:
 		if longer || f.isRetries() && !now.Before(c.probeAt) {
-			c.nextPause(now, o)
+			c.trip(now, o)
 		}
 	case o.Asked > 0, !c.answered.After(o.Began) && (!f.isRetries() || !c.working(now)): // nothing else gets through
 		if !c.accepted.Before(c.since) { // otherwise only a refusal has interrupted the outage
 			c.since = now
 			c.sweep = now
 		}
-		c.nextPause(now, o)
+		c.trip(now, o)
 	}
 	if c.working(now) { // successes end every pause, so only its delay paces the message
 		return max(c.Asked(now), cfg.Dice.Pause(1, max(o.Age, cfg.Least), cfg.Most))
@@ -140,11 +140,11 @@ func (f *Flow) Pause(now time.Time, o Outage) time.Duration {
 	return c.Asked(now)
 }
 
-func (c *Class) nextPause(now time.Time, o Outage) {
+func (c *Class) trip(now time.Time, o Outage) {
 	cfg := &c.set.cfg
 	d := c.destination
-	c.pauses++
-	wait := cfg.Dice.Pause(c.pauses, cfg.Least, cfg.Most)
+	c.trips++
+	wait := cfg.Dice.Pause(c.trips, cfg.Least, cfg.Most)
 	c.probeAt = now.Add(wait)
 	c.Cause = o.Err
 	change := Change{Wait: max(wait, c.Asked(now)), Err: o.Err}

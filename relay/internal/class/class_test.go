@@ -31,13 +31,13 @@ func newRig(t *testing.T) *rig {
 func (r *rig) pass(d time.Duration)        { r.now = r.now.Add(d) }
 func (r *rig) topic(name string) *Class    { return r.Of(r.now, name, Traits{}) }
 func (r *rig) accept(f *Flow)              { f.Accept(r.now, r.now) }
-func (r *rig) wait(c *Class) time.Duration { return c.Wait(r.now, r.now) }
+func (r *rig) wait(c *Class) time.Duration { return c.SweepOrWait(r.now, r.now) }
 
 // outage fails a call that began just now.
 func (r *rig) outage(f *Flow, o Outage) time.Duration {
 	o.Err, o.Began = errors.New("away"), r.now
 	f.Fail(false)
-	return f.Pause(r.now, o)
+	return f.RecordOutage(r.now, o)
 }
 
 // fill starts as many calls as the flow may.
@@ -73,7 +73,7 @@ func TestLimits(t *testing.T) {
 	r.accept(&c.retries)
 	r.want("both after a retry's success", []int{c.fresh.Limit(), c.retries.Limit()}, []int{13, 3})
 	r.want("the calls at once", r.fill(&c.retries), 3)
-	r.pass(pace)
+	r.pass(overLimitEvery)
 	r.want("the calls beyond the limit, in each 10 ms", r.fill(&c.retries), 1)
 }
 
@@ -162,12 +162,12 @@ func TestPauses(t *testing.T) {
 	r.pass(time.Second)
 	r.accept(&c.fresh)
 	r.want("paused or failing after a success", c.Failing(r.now), false)
-	c.fresh.Pause(r.now, Outage{Began: began})
-	r.want("paused by a call that began before it", c.Paused(r.now), false)
+	c.fresh.RecordOutage(r.now, Outage{Began: began})
+	r.want("paused by a call that began before it", c.BreakerOpen(r.now), false)
 	for age, delay := range map[time.Duration]time.Duration{0: time.Second, 5 * time.Second: 5 * time.Second, time.Hour: 30 * time.Second} {
 		r.want("the delay of a retry beside successes", r.outage(&c.retries, Outage{Age: age}), delay)
 	}
-	r.want("paused by such retries", c.Paused(r.now), false)
+	r.want("paused by such retries", c.BreakerOpen(r.now), false)
 	r.pass(30 * time.Second)
 	r.want("failing without successes", c.Failing(r.now), true)
 }
@@ -179,7 +179,7 @@ func TestSweeps(t *testing.T) {
 	r.outage(&c.fresh, Outage{})
 	var minutes []float64
 	for ; r.now.Sub(start) < 3*time.Hour; r.pass(time.Minute) {
-		if r.outage(&c.retries, Outage{}); c.Wait(r.now, due) == 0 {
+		if r.outage(&c.retries, Outage{}); c.SweepOrWait(r.now, due) == 0 {
 			minutes, due = append(minutes, r.now.Sub(start).Minutes()), r.now
 		}
 	}

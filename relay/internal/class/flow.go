@@ -7,9 +7,9 @@ const (
 	Quick = 250 * time.Millisecond
 	// stuckAfter is how long a flow may have calls under way without a quick success before it is stuck.
 	stuckAfter = time.Second
-	// pace is the time between two calls beyond a flow's limit. That floods no broker, and
+	// overLimitEvery is the time between two calls beyond a flow's limit. That floods no broker, and
 	// keeps messages that fail slowly from holding up the healthy ones of their class.
-	pace = 10 * time.Millisecond
+	overLimitEvery = 10 * time.Millisecond
 )
 
 // Flow is either the new messages or the retries of a class. They are apart so that messages that
@@ -48,7 +48,7 @@ func (f *Flow) Limit() int { return f.limit }
 func (f *Flow) NextCall() (at time.Time, ok bool) {
 	s := f.Class.set
 	if f.calls >= f.limit {
-		at = f.began.Add(pace)
+		at = f.began.Add(overLimitEvery)
 	}
 	return at, !f.Class.Capped() && (!f.hung || s.hanging < MostHanging(s.cfg.Calls))
 }
@@ -68,7 +68,7 @@ func (f *Flow) Greedy() bool { return f.Class.calls() >= 7*(f.Class.set.Free()-1
 func (f *Flow) First() bool { return f.calls == 0 && f.spent <= f.Class.set.clock+Quick }
 
 // Single reports whether the flow's next call gets one message, so that no others fail or hang with it.
-func (f *Flow) Single() bool { return f.hung || f.isRetries() && (f.failed || f.Class.pauses > 0) }
+func (f *Flow) Single() bool { return f.hung || f.isRetries() && (f.failed || f.Class.trips > 0) }
 
 // Idle reports whether the flow has no call under way.
 func (f *Flow) Idle() bool { return f.calls == 0 }

@@ -115,7 +115,7 @@ func (s *Set) prune(now time.Time) {
 			used[c.destination] = true
 			return false
 		}
-		c.resume()
+		c.closeBreaker()
 		return true
 	})
 	maps.DeleteFunc(s.destinations, func(_ string, d *destination) bool { return !used[d] && !d.reported })

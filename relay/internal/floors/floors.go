@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// lookEvery is the shortest time between two horizon queries that search for ready messages.
-	lookEvery = 250 * time.Millisecond
+	// searchEvery is the shortest time between two horizon queries that search for ready messages.
+	searchEvery = 250 * time.Millisecond
 	// followEvery is the shortest time between the extra horizon queries during a backlog.
 	followEvery = 10 * time.Millisecond
 	// sweepEvery is the shortest time between sweeps. A sweep searches from seq 0, and so detects a wrong floor.
 	sweepEvery = 30 * time.Second
-	// After a horizon query, pause at least lookShare times its duration.
-	lookShare = 20
+	// After a horizon query, wait at least waitFactor times its duration.
+	waitFactor = 20
 )
 
 // Floors holds the floor of each lane.
@@ -36,9 +36,9 @@ type Floors struct {
 	reached int64
 	pending *dialect.Horizon
 
-	looking             bool
-	look, sweep, follow time.Time     // the earliest time for each kind of horizon query
-	pause               time.Duration // the time between the extra queries during a backlog
+	querying              bool
+	search, sweep, follow time.Time     // the earliest time for each kind of horizon query
+	interval              time.Duration // the time between the extra queries during a backlog
 }
 
 // New returns a floor of zero for each lane.
@@ -55,9 +55,9 @@ func (f *Floors) Reset() {
 // Resume resets the floors after an idle period, and delays the next horizon query. When messages
 // are rare, floors would cost more than they save.
 func (f *Floors) Resume(now time.Time) {
-	if now.Sub(f.look) > 5*time.Second {
+	if now.Sub(f.search) > 5*time.Second {
 		f.Reset()
-		f.look = now.Add(time.Second)
+		f.search = now.Add(time.Second)
 	}
 }
 
@@ -102,8 +102,8 @@ func (f *Floors) Rise(m Mark, lane int, last int64) {
 	}
 }
 
-// Look is a request for a horizon.
-type Look struct {
+// Query is a request for a horizon.
+type Query struct {
 	Above         dialect.Floors
 	sweep, follow bool
 	began         time.Time
@@ -112,51 +112,51 @@ type Look struct {
 
 // Next returns the horizon query to run now, if one is due. During a backlog it also returns cheap queries
 // that search for no messages, so that the floors keep up. The caller must call Done.
-func (f *Floors) Next(now time.Time, backlog bool) (l Look, ok bool) {
-	l = Look{began: now, resets: f.resets}
+func (f *Floors) Next(now time.Time, backlog bool) (q Query, ok bool) {
+	q = Query{began: now, resets: f.resets}
 	switch {
-	case f.looking:
-		return l, false
-	case now.Before(f.look):
+	case f.querying:
+		return q, false
+	case now.Before(f.search):
 		if !backlog || !f.sure || now.Before(f.follow) {
-			return l, false
+			return q, false
 		}
-		l.follow = true
-		l.Above.Lanes = slices.Repeat([]int64{math.MaxInt64}, len(f.lanes))
+		q.follow = true
+		q.Above.Lanes = slices.Repeat([]int64{math.MaxInt64}, len(f.lanes))
 	case now.After(f.sweep):
-		l.sweep = true
+		q.sweep = true
 	default:
-		l.Above = f.ForPoll()
+		q.Above = f.ForPoll()
 	}
-	f.looking = true
-	return l, true
+	f.querying = true
+	return q, true
 }
 
 // Done records the result of a horizon query. h is nil if the query failed.
-func (f *Floors) Done(now time.Time, l Look, h *dialect.Horizon) {
-	f.looking = false
-	spare := lookShare * now.Sub(l.began)
+func (f *Floors) Done(now time.Time, q Query, h *dialect.Horizon) {
+	f.querying = false
+	spare := waitFactor * now.Sub(q.began)
 	if h == nil {
 		f.sweep = now.Add(max(sweepEvery, spare))
-		f.look = f.sweep
+		f.search = f.sweep
 		f.follow = f.sweep
 		return
 	}
-	f.pause = min(max(followEvery, 2*f.pause), lookEvery) // back off while long transactions run
-	if l.resets == f.resets {
-		f.take(l, h)
+	f.interval = min(max(followEvery, 2*f.interval), searchEvery) // back off while long transactions run
+	if q.resets == f.resets {
+		f.take(q, h)
 	}
-	if l.follow {
-		f.follow = now.Add(max(f.pause, spare))
+	if q.follow {
+		f.follow = now.Add(max(f.interval, spare))
 	} else {
-		f.look = now.Add(max(lookEvery, spare))
+		f.search = now.Add(max(searchEvery, spare))
 	}
-	if l.sweep {
+	if q.sweep {
 		f.sweep = now.Add(max(sweepEvery, spare))
 	}
 }
 
-func (f *Floors) take(l Look, h *dialect.Horizon) {
+func (f *Floors) take(q Query, h *dialect.Horizon) {
 	if h.Server != f.server || h.Newest < f.reached || f.pending != nil && h.Newest < f.pending.Newest {
 		f.Reset() // the server changed or lost its last commits
 		f.server = h.Server
@@ -164,20 +164,20 @@ func (f *Floors) take(l Look, h *dialect.Horizon) {
 	if f.pending != nil && h.Running >= f.pending.Begun {
 		f.reached = f.pending.Newest
 		f.pending = nil
-		f.pause = followEvery
+		f.interval = followEvery
 	}
 	if f.pending == nil {
 		f.pending = h
 	}
 	f.sure = h.Sure
-	if l.follow {
+	if q.follow {
 		return
 	}
 	empty := f.reached
 	if h.Oldest > 0 {
 		empty = min(empty, h.Oldest-1)
 	}
-	if l.sweep { // a sweep starts from zero, so that it can lower a wrong floor
+	if q.sweep { // a sweep starts from zero, so that it can lower a wrong floor
 		clear(f.lanes)
 		f.resets++
 	}

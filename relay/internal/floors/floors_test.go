@@ -12,11 +12,11 @@ func look(t *testing.T, f *Floors, now time.Time, horizons ...dialect.Horizon) t
 	t.Helper()
 	for _, h := range horizons {
 		now = now.Add(time.Second)
-		l, ok := f.Next(now, false)
+		q, ok := f.Next(now, false)
 		if !ok {
 			t.Fatal("Next returned false, want a horizon query to be due")
 		}
-		f.Done(now, l, &h)
+		f.Done(now, q, &h)
 	}
 	return now
 }
@@ -58,10 +58,10 @@ func TestRiseAndReset(t *testing.T) {
 	if got := f.ForRead(); got.Of(0) != 50 || got.Of(1) != 100 || !f.Valid(m, 0) {
 		t.Errorf("floors are %v, want 50 and 100", got.Lanes)
 	}
-	l, _ := f.Next(now.Add(time.Second), false)
+	q, _ := f.Next(now.Add(time.Second), false)
 	f.Reset()
 	f.Rise(m, 0, 60)
-	f.Done(now, l, new(sure(300, 7, 7, 0)))
+	f.Done(now, q, new(sure(300, 7, 7, 0)))
 	if got := f.ForRead(); got.Of(0) != 0 || f.Valid(m, 0) {
 		t.Errorf("floors are %v, want results from before a reset to be ignored", got.Lanes)
 	}
