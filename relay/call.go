@@ -1,140 +1,79 @@
 package relay
 
 import (
-	"context"
 	"errors"
-	"fmt"
-	"runtime/debug"
-	"slices"
-	"sync"
 	"time"
 
-	"github.com/google/uuid"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/relay/internal/class"
+	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// call runs Publish with a timeout, whose cause is late. It returns one result per message. All messages fail
-// if the publisher panics, miscounts its results, or ignores the end of its context.
-func (r *Relay) call(ctx context.Context, timeout time.Duration, late error, messages []Message) []error {
-	if errs := r.recall(messages); errs != nil {
-		return errs
-	}
-	id := messages[0].ID
-	if err := r.abandoned.refusal(id); err != nil {
-		return all(len(messages), err)
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, late)
-	defer cancel()
-	done := make(chan []error, 1)
-	go func() {
-		defer func() {
-			if p := recover(); p != nil {
-				done <- all(len(messages), &PanicError{Value: p, Stack: debug.Stack()})
-			}
-		}()
-		errs := r.publisher.Publish(ctx, messages)
-		for i := range errs {
-			errs[i] = usable(errs[i])
+// call is a call of the publisher that is under way.
+type call struct {
+	class.Call
+	items []*window.Item
+}
+
+// startCall starts a call of the publisher in the background.
+func (d *driver) startCall(h *hold, q *window.Queue, items []*window.Item) *call {
+	r := d.relay
+	c := d.addCall(h, q, items)
+	marks := d.markWatched(items)
+	isHandler := q.Flow.Class.IsHandler()
+	rules := d.cfg.rules(q.Flow.Class)
+	about := handling.Call{Batch: len(items) > 1, Brief: d.cfg.UntilEmpty, Paused: r.gates.Pauses(), Trail: h.trail}
+	done := r.paceEntry(&rules, q.Gate, len(items))
+	d.start(func() func() {
+		defer done()
+		messages := make([]Message, len(items))
+		for i, it := range items {
+			messages[i] = message(h.lease, it)
+			messages[i].Source = r.cfg.Source
+			messages[i].Prefix = r.cfg.Prefix
 		}
-		done <- errs
-	}()
-	errs, returned := receive(ctx, done)
-	switch {
-	case !returned:
-		r.abandoned.add(id, 1)
-		go func() {
-			<-done
-			r.abandoned.add(id, -1)
-		}()
-		return all(len(messages), fmt.Errorf("publisher did not return after its context ended: %w", context.Cause(ctx)))
-	case errs == nil:
-		return make([]error, len(messages))
-	case len(errs) != len(messages):
-		return all(len(messages), fmt.Errorf("publisher returned %d results for %d messages", len(errs), len(messages)))
-	}
-	for i, err := range errs {
-		// Add the cause, so that a timeout can be told from a lost lease or a stop.
-		if err != nil && ctx.Err() != nil && !IsPermanent(err) && !errors.Is(err, context.Cause(ctx)) {
-			errs[i] = fmt.Errorf("%w: %w", err, context.Cause(ctx))
+		note := r.checkHashes(items, messages)
+		if err := r.storeMarks(h.publishing, h.lease, marks); err != nil {
+			return func() { d.finishCall(h, c, all(len(items), errStopped)) }
+		}
+
+		began := time.Now()
+		var errs []error
+		if isHandler {
+			errs = d.handle(h.publishing, h.lease, rules, about, messages)
+		} else {
+			errs = r.publish(h.publishing, rules.Timeout, errPublishTimeout, messages)
+		}
+		if !errors.Is(errs[0], errRecalled) {
+			r.observe(Attempted{Lane: h.lease.Lane, Messages: messages, Errors: errs, Waited: began.Sub(items[0].Read), Took: time.Since(began)})
+		}
+		return func() {
+			r.notes.add(d.now, note)
+			d.finishCall(h, c, errs)
+		}
+	})
+	return c
+}
+
+// addCall counts a call against its lane, flow and rate limits. It moves the lane and the queue to the end of the line.
+func (d *driver) addCall(h *hold, q *window.Queue, items []*window.Item) *call {
+	c := &call{Call: q.Flow.Begin(d.now), items: items}
+	h.calls = append(h.calls, c)
+	h.turn.called = true
+	h.window.Served(q)
+	d.holds = append(without(d.holds, h), h)
+
+	q.Gate.Spend(len(items))
+	if q.Gate.MaxAge() > 0 {
+		for _, it := range items {
+			it.Deadline = deadline(it)
 		}
 	}
-	return errs
-}
-
-// receive waits for a publisher's result. It gives up once ctx has been done for abandonAfter.
-func receive[T any](ctx context.Context, done <-chan T) (result T, ok bool) {
-	select {
-	case result = <-done:
-		return result, true
-	case <-ctx.Done():
+	if q.Kind != window.Ready {
+		h.unshelver.noteRetry()
 	}
-	select {
-	case result = <-done:
-		return result, true
-	case <-time.After(abandonAfter):
-		return result, false
+	if q.Kind == window.Retry && q.Len() == 0 {
+		h.unhide(q.TopicType) // the next read may bring more
 	}
-}
-
-// usable replaces an error whose methods panic, such as a typed nil pointer.
-func usable(err error) (safe error) {
-	if err == nil {
-		return nil
-	}
-	defer func() {
-		if p := recover(); p != nil {
-			safe = fmt.Errorf("publisher returned an error (%T) that panics: %v", err, p)
-		}
-	}()
-	_ = err.Error()
-	_, _ = IsPermanent(err), IsUnavailable(err)
-	_, _ = interrupted(err), AskedDelay(err)
-	return err
-}
-
-// abandonAfter is how long a publisher may take to notice its context's end.
-const abandonAfter = time.Second
-
-var (
-	errPublishTimeout = errors.New("publish timeout")
-	errLeaseLost      = errors.New("lease lost")
-	errStopped        = errors.New("relay stopped")
-)
-
-func all(n int, err error) []error { return slices.Repeat([]error{err}, n) }
-
-// abandoned counts the calls that the publisher has not returned from. Each costs a goroutine and
-// its messages, so there is a limit.
-type abandoned struct {
-	most int
-
-	mu    sync.Mutex
-	calls int
-	byID  map[uuid.UUID]int // the calls, counted by the id of their first message
-}
-
-// refusal returns an error if too many calls are abandoned to make another. It allows only three
-// abandoned calls per message, so that a few messages cannot use up the limit.
-func (a *abandoned) refusal(id uuid.UUID) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	switch {
-	case a.calls >= a.most:
-		return Unavailable(fmt.Errorf("publisher has not returned from %d calls: make it honor its context, and restart the relay", a.calls))
-	case a.byID[id] >= 3:
-		return fmt.Errorf("publisher has not returned from earlier calls with this message: %w", errPublishTimeout)
-	}
-	return nil
-}
-
-func (a *abandoned) add(id uuid.UUID, n int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.byID == nil {
-		a.byID = make(map[uuid.UUID]int)
-	}
-	a.calls += n
-	a.byID[id] += n
-	if a.byID[id] == 0 {
-		delete(a.byID, id)
-	}
+	return c
 }

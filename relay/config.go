@@ -55,9 +55,9 @@ type Config struct {
 	// Turn is how long the relay stays in a lane with a backlog, or with messages that it cannot publish. It then
 	// releases the lane as soon as its calls have ended. Default: 2s.
 	Turn time.Duration
-	// PollMin and PollMax bound the pause between empty polls. The pause doubles from PollMin to PollMax, with jitter.
-	// After a poll that takes 5ms or more, an idle relay pauses at least ten times that long, up to 250ms. While every
-	// worker has a backlog, the pause is 250ms too. Lanes without a backlog are settled at intervals of 4*PollMin, or
+	// PollMin and PollMax bound the interval between empty polls. It doubles from PollMin to PollMax, with jitter.
+	// After a poll that takes 5ms or more, an idle relay waits at least ten times that long, up to 250ms. While every
+	// worker has a backlog, the interval is 250ms too. Lanes without a backlog are settled at intervals of 4*PollMin, or
 	// 100ms if that is shorter. Defaults: 25ms, 1s.
 	PollMin, PollMax time.Duration
 	// Listen wakes the relay by the engine's signals (see outbox.Config.Notify)
@@ -78,9 +78,9 @@ type Config struct {
 	// below a ceiling that doubles from RetryMin to RetryMax. See also [RetryAfter] and
 	// [Retrier]. Defaults: 1s, 5m.
 	RetryMin, RetryMax time.Duration
-	// BreakerMin and BreakerMax bound the circuit breaker's pause between two retries of an unavailable [Class]: it
+	// BreakerMin and BreakerMax bound the circuit breaker's delay between two retries of an unavailable [Class]: it
 	// doubles from one to the other, jittered. They also bound the delay of a message whose failure cost no
-	// attempt. No pause holds a new message, unless the broker asks for it. Defaults: 500ms, 30s.
+	// attempt. A new message waits only if the broker asks for that. Defaults: 500ms, 30s.
 	BreakerMin, BreakerMax time.Duration
 	// OnDead says what becomes of a key that has a dead letter. Default: HoldKey.
 	OnDead OnDead
@@ -185,6 +185,9 @@ func (c *Config) keepIdle() time.Duration { return min(c.PollMax, c.Lease/3) }
 
 // yieldTime returns how long a busy relay leaves a free lane to others: long enough for an idle relay's next poll.
 func (c *Config) yieldTime() time.Duration { return c.keepIdle() * 3 / 2 }
+
+// minBackoff returns the shortest backoff of a lane.
+func (c *Config) minBackoff() time.Duration { return min(c.PollMin, maxShortWait) }
 
 // maxOwner is the width of the owner column.
 const maxOwner = 128

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/lastreason"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -22,21 +22,22 @@ import (
 //     Only this step blames a crash, since a reason stays with a message that is published or discarded.
 
 var (
-	errUnreleased = errors.New(control.UnreleasedReason)
-	errCrashed    = errors.New(control.CrashReason)
+	errUnreleased = errors.New(lastreason.UnreleasedText)
+	errCrashed    = errors.New(lastreason.CrashedText)
 )
 
 // watch prepares a message that was just read for the step that it has reached.
 func (d *driver) watch(h *hold, it *window.Item) {
-	switch last := it.Row.LastReason; {
+	last := lastreason.Parse(it.Row.LastReason)
+	switch {
 	case it.Kind == window.Unsent:
 	case it.Kind == window.Ready:
-		if h.ready.inherited {
+		if h.reader.ready.inherited {
 			it.Kind = window.Unsent
 			it.Err = errUnreleased
 		}
-	case last != control.BegunReason && last != control.CrashReason:
-		it.Watched = h.due.inherited || last == control.UnreleasedReason
+	case last != lastreason.Begun && last != lastreason.Crashed:
+		it.Watched = h.reader.due.inherited || last == lastreason.Unreleased
 	case it.Row.Attempts < d.cfg.rules(it.Flow.Class).MaxAttempts:
 		it.Kind = window.Suspect
 		it.Watched = true
@@ -66,7 +67,12 @@ func (d *driver) sendSuspect() bool {
 		return recent(s.call)
 	}
 	h, q := d.nextSuspect()
-	if q == nil || !d.reachedOrWake(s.next) || suspecting.Load() && !d.reachedOrWake(d.now.Add(callWait)) {
+	if q == nil || !d.reachedOrWake(s.next) {
+		s.since = time.Time{}
+		return false
+	}
+	if suspecting.Load() {
+		d.wakeAt(d.now.Add(callWait)) // nothing signals the end of another relay's try
 		s.since = time.Time{}
 		return false
 	}
@@ -76,18 +82,19 @@ func (d *driver) sendSuspect() bool {
 	if d.relay.classes.Free() == 0 || slices.ContainsFunc(d.holds, func(h *hold) bool { return slices.ContainsFunc(h.calls, recent) }) {
 		return true
 	}
-	if suspecting.Swap(true) {
+	taken := suspecting.Swap(true)
+	if taken {
 		return d.sendSuspect() // another relay was quicker
 	}
 	d.relay.observe(Suspected{Message: message(h.lease, q.Front())})
-	s.call = d.publishCall(h, q, q.Take(1))
+	s.call = d.startCall(h, q, q.Take(1))
 	return recent(s.call)
 }
 
 func (d *driver) nextSuspect() (*hold, *window.Queue) {
 	for _, h := range d.holds {
 		for _, q := range h.window.Queues() {
-			if q.Kind == window.Suspect && d.admits(h, q) {
+			if q.Kind == window.Suspect && d.mayTry(h, q) {
 				return h, q
 			}
 		}
@@ -104,15 +111,15 @@ func (d *driver) clearSuspect(settled []*window.Item) {
 	}
 }
 
-// marks returns what to store before a call, in case the process does not survive it. It flags those items.
-func (d *driver) marks(items []*window.Item) (marks []dialect.Failure) {
+// markWatched flags a call's watched items. It returns what to store before the call, in case the process does not survive it.
+func (d *driver) markWatched(items []*window.Item) (marks []dialect.Failure) {
 	for _, it := range items {
 		if !it.Watched {
 			continue
 		}
-		f := withReason(it, control.BegunReason)
+		f := withReason(it, lastreason.BegunText)
 		if it.Kind == window.Suspect {
-			f.Reason = control.CrashReason
+			f.Reason = lastreason.CrashedText
 			f.Attempts++
 			rules := d.cfg.rules(it.Flow.Class)
 			f.Delay = d.relay.dice.Retry(f.Attempts, rules.RetryMin, rules.RetryMax)
@@ -130,18 +137,19 @@ func withReason(it *window.Item, reason string) dialect.Failure {
 
 // unmark returns what takes back the mark of a message that is held again. It would be a suspect otherwise.
 func unmark(it *window.Item) dialect.Failure {
-	return withReason(it, cmp.Or(it.Row.LastReason, control.UnreleasedReason))
+	return withReason(it, cmp.Or(it.Row.LastReason, lastreason.UnreleasedText))
 }
 
-// storeMarks reports whether the marks are stored. The call must not begin otherwise.
-func (r *Relay) storeMarks(ctx context.Context, lease dialect.Lease, marks []dialect.Failure) bool {
+// storeMarks stores the marks of a call. If that fails, the call must not begin.
+func (r *Relay) storeMarks(ctx context.Context, lease dialect.Lease, marks []dialect.Failure) error {
 	if len(marks) == 0 {
-		return true
+		return nil
 	}
 	s := settler{relay: r, lease: lease}
-	err := r.shrink(ctx, len(marks), s.once(ctx, dialect.Settlement{FailedParked: marks}, r.cfg.Lease))
+	err := s.once(ctx, dialect.Settlement{FailedParked: marks}, r.cfg.Lease)
+	err = r.shrink(ctx, len(marks), err)
 	if err != nil && !errors.Is(err, errLeaseLost) { // the next poll or renewal reports a lost lease
 		r.erred(ctx, "settle", err)
 	}
-	return err == nil
+	return err
 }

@@ -14,7 +14,7 @@
 // A [Publisher] reports for each message whether the broker has durably accepted it. A
 // failed message is retried with growing delays. After Config.MaxAttempts it is dead and
 // waits for an operator. A [Permanent] error makes it dead at once. [Unavailable], [Backpressure] and a
-// timeout cost no attempt, and pause the retries of the message's topic. Newer messages of a failed or slow
+// timeout cost no attempt, and delay the retries of the message's topic. Newer messages of a failed or slow
 // message's key wait. Other keys go on.
 //
 // Each topic, or each [Class] that the publisher names, has its own limit of calls, which falls when they fail.

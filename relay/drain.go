@@ -11,7 +11,7 @@ import (
 // Drain delivers what can be delivered now, releases its lanes and returns. It replaces
 // [Relay.Run] for a caller that knows when there is work, as package shop does. It does not
 // check the database, send heartbeats or purge, and it does not wait for an unavailable
-// broker or for other relays. It does wait for a pace; see also [Relay.Shelved]. Pauses after failures last from one call to the next. Call
+// broker or for other relays. It does wait for a pace; see also [Relay.Shelved]. Backoffs and open breakers last from one call to the next. Call
 // [Relay.Wake] if more work arrives during a call.
 //
 // If enough is not nil, Drain calls it between polls. Once it returns true, Drain lets the lanes that it
@@ -34,7 +34,7 @@ func (r *Relay) Purge(ctx context.Context) { r.purgeOnce(ctx, r.created) }
 // Empty reports whether nothing is left to do, as Config.UntilEmpty defines it. After an
 // error, which goes to the observer, it returns false.
 func (r *Relay) Empty(ctx context.Context) bool {
-	if r.controls.halted.Load() {
+	if r.controls.allPaused.Load() {
 		return true
 	}
 	if int64(time.Since(r.created)) < r.lastDue.Load() || r.shelves.open.Load() {

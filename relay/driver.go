@@ -7,9 +7,19 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
+const (
+	// callWait is how long a lane waits for its publish calls before it works around them.
+	callWait = 20 * time.Millisecond
+	// maxShortWait caps the waits that only save work, so that they add little latency.
+	maxShortWait = 250 * time.Millisecond
+)
+
 // driver is the event loop of one Run or Drain. Its goroutine owns all state and never blocks on the database
 // or the publisher. It starts each operation in another goroutine, which hands back the result. After each
 // result or deadline, driver.step decides from the current state what to do next.
+//
+// The driver keeps no list of timers. A step asks about each time that matters with reachedOrWake, and the next step
+// comes at the earliest one that is still ahead. That is the only effect that a question may have.
 type driver struct {
 	relay *Relay
 	cfg   *Config
@@ -19,7 +29,7 @@ type driver struct {
 	enough              func() bool     // set during Drain
 
 	now     time.Time
-	wake    time.Time // when to step again: the earliest future time passed to reachedOrWake
+	wake    time.Time // when to step again
 	results chan func()
 	running int // operations under way
 
@@ -45,7 +55,7 @@ func (d *driver) run() {
 		d.now = time.Now()
 		d.wake = d.now.Add(time.Hour)
 		d.step()
-		if d.ending && len(d.holds) == 0 && d.running == 0 {
+		if d.finished() {
 			return
 		}
 		timer.Reset(time.Until(d.wake))
@@ -63,19 +73,35 @@ func (d *driver) run() {
 	}
 }
 
+// finished reports whether the run is ending, and has nothing left to wait for.
+func (d *driver) finished() bool { return d.ending && len(d.holds) == 0 && d.running == 0 }
+
+// stopped reports whether the relay was told to stop.
+func (d *driver) stopped() bool { return d.stop.Err() != nil }
+
+func (d *driver) isDrain() bool { return d.enough != nil }
+
+// endsWhenEmpty reports whether the run ends by itself once it has nothing to do.
+func (d *driver) endsWhenEmpty() bool { return d.isDrain() || d.cfg.UntilEmpty }
+
+// step starts whatever the current state allows.
 func (d *driver) step() {
 	d.checkFailover()
 	d.takeWakeUps()
-	d.ending = d.ending || d.stop.Err() != nil
+	if d.stopped() {
+		d.ending = true
+	}
 	d.endPauses()
 	for _, h := range d.holds {
-		d.followHalt(h)
+		d.followFullPause(h)
 		d.keepLease(h)
 	}
 	d.countTokens()
-	d.unshelveAll()
+	for _, h := range d.holds {
+		d.unshelveLane(h)
+	}
 	d.send()
-	d.book()
+	d.bookTokens()
 	d.read()
 	d.settle()
 	d.handOver()
@@ -113,18 +139,27 @@ func (d *driver) apply(result func()) {
 
 // reachedOrWake reports whether the time is t or later. If not, it schedules a step at t.
 func (d *driver) reachedOrWake(t time.Time) bool {
-	if !d.now.Before(t) {
-		return true
+	if d.now.Before(t) {
+		d.wakeAt(t)
+		return false
 	}
+	return true
+}
+
+// wakeAt schedules a step at t, unless one comes sooner.
+func (d *driver) wakeAt(t time.Time) {
 	if t.Before(d.wake) {
 		d.wake = t
 	}
-	return false
 }
+
+// stepAgain schedules a step right after this one.
+func (d *driver) stepAgain() { d.wakeAt(d.now) }
 
 // checkFailover resets the floors after a sign of a failover, since the new server may have other seqs and other leases.
 func (d *driver) checkFailover() {
-	if d.relay.failover.Swap(false) {
+	suspected := d.relay.failover.Swap(false)
+	if suspected {
 		d.relay.floors.Reset()
 		d.polls.last = time.Time{} // force a poll, which checks the epochs
 	}

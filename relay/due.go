@@ -16,66 +16,64 @@ import (
 
 // This file reads a lane's due messages.
 
-// wantsDue reports whether to read due messages. It is false while earlier retries are about to get a publish call.
-func (d *driver) wantsDue(h *hold) bool {
-	return h.due.wanted && d.reachedOrWake(h.lane.dueAt) && !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
-		return q.Kind == window.Retry && q.Len() > 0 && !q.Flow.Stuck(d.now) && q.Gate.Allows(true) > 0
-	})
-}
-
 // readDue moves due scheduled messages to the ready table, and reads due retries.
-func (d *driver) readDue(h *hold) {
-	relay := d.relay
-	r := d.begin(h, &h.due, floors.Mark{})
-	limit := r.limit()
-	scheduled := h.scheduled
-	h.scheduled = false
-	h.unshelver.unread = false
-	d.skipHidden(r, &limit)
-	moved := 0
+func (d *driver) readDue(h *hold, reserved window.Load) {
+	r := d.relay
+	scheduled := h.reader.scheduled
+	h.reader.beginDue(reserved)
+	h.unshelver.beginRead()
+	f := d.newFetch(h, &h.reader.due, floors.Mark{})
+	limit := f.prepareLimit()
+	d.skipHidden(f, &limit)
+
+	var moved int
+	var more bool
 	held := true
-	full := false
-	more := false
 	d.query(h.publishing, "read due", func(ctx context.Context) error {
 		if scheduled {
-			moved, held, more = relay.surface(ctx, h.lease)
-			if !held {
-				return nil
-			}
+			moved, held, more = r.surface(ctx, h.lease)
 		}
-		rows, err := relay.store.Due(ctx, relay.db, h.lease.Lane, limit)
-		full = r.fetched(rows, limit)
-		return cmp.Or(relay.shrink(ctx, r.rows, err), relay.readDeadlines(ctx, r.items))
+		if !held {
+			return nil
+		}
+		rows, err := r.store.Due(ctx, r.db, h.lease.Lane, limit)
+		return r.takeRows(ctx, f, limit, rows, err)
 	}, func(err error) {
 		if !held {
 			d.lose(h)
 		}
-		h.unshelver.rows = 0
-		l := h.lane
-		took := d.searchTime(r.began)
-		switch added := d.add(r, &h.due, full, err); {
-		case added+moved == 0:
-			l.misses++
-			l.dueAt = d.now.Add(max(backoff.Ceiling(l.misses, d.cfg.PollMin, d.cfg.PollMax)/2, searchFactor*took))
-		case len(r.hidden) > 0:
-			l.misses = 0
-			l.dueAt = d.now.Add(skipFactor * took)
-		default:
-			l.misses = 0
-		}
-		if moved > 0 || len(r.hidden) > 0 {
+		h.unshelver.endRead()
+		added := d.finishRead(f, err)
+		d.delayNextDue(f, added+moved)
+		if moved > 0 || len(f.hidden) > 0 {
 			h.active = d.now
 		}
-		h.ready.wanted = h.ready.wanted || moved > 0
+		if moved > 0 {
+			h.reader.ready.signal()
+		}
 		if more {
-			h.scheduled = true
-			h.due.wanted = true
-			h.due.more = true
+			h.reader.moreScheduled()
 		}
 	})
 }
 
-// hiding hides the retries of a class until a time, as long as they are paused or stuck.
+// delayNextDue delays a lane's next read of due messages, if the last one found nothing or had to skip classes.
+func (d *driver) delayNextDue(f *fetch, found int) {
+	l := f.hold.lane
+	took := d.searchTime(f.began)
+	if found == 0 {
+		l.misses++
+		wait := backoff.Ceiling(l.misses, d.cfg.PollMin, d.cfg.PollMax) / 2
+		l.dueAt = d.now.Add(max(wait, searchFactor*took))
+		return
+	}
+	l.misses = 0
+	if len(f.hidden) > 0 {
+		l.dueAt = d.now.Add(skipFactor * took)
+	}
+}
+
+// hiding hides the retries of a class until a time, as long as its breaker is open or they are stuck.
 type hiding struct {
 	flow  *class.Flow
 	until time.Time
@@ -88,18 +86,24 @@ func (l *lane) hide(what dialect.TopicType, flow *class.Flow, until time.Time) {
 	l.hidden[what] = hiding{flow, until}
 }
 
+// unhide asks for a read of due messages that includes a class.
+func (h *hold) unhide(what dialect.TopicType) {
+	delete(h.lane.hidden, what)
+	h.reader.due.signal()
+}
+
 // skipHidden makes a read of due messages leave out the classes that are hidden in its lane.
-func (d *driver) skipHidden(r *reading, limit *dialect.Limit) {
-	hidden := r.hold.lane.hidden
+func (d *driver) skipHidden(f *fetch, limit *dialect.Limit) {
+	hidden := f.hold.lane.hidden
 	maps.DeleteFunc(hidden, func(_ dialect.TopicType, h hiding) bool {
 		return !d.now.Before(h.until) || !h.flow.Class.BreakerOpen(d.now) && !h.flow.Stuck(d.now)
 	})
-	r.hidden = maps.Clone(hidden)
+	f.hidden = maps.Clone(hidden)
 	byName := func(a, b dialect.TopicType) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Type, b.Type))
 	}
 	for _, what := range slices.SortedFunc(maps.Keys(hidden), byName) {
-		d.noteTrouble(r.hold, hidden[what].flow.Class, 0)
+		d.noteIfFailing(f.hold, hidden[what].flow.Class, 0)
 		switch {
 		case len(limit.Paused)+len(limit.PausedTypes) == dialect.MaxPaused:
 		case what.Type == "":

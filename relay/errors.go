@@ -40,7 +40,7 @@ func Permanent(err error) error { return mark(err, permanent{}) }
 func IsPermanent(err error) bool { return is[permanent](err) }
 
 // Unavailable marks err as an outage of the broker, or of something that a handler needs. It never costs
-// an attempt, however long it lasts and whatever else succeeds. The relay pauses the retries of the
+// an attempt, however long it lasts and whatever else succeeds. The relay delays the retries of the
 // message's [Class]. A nil err stays nil.
 func Unavailable(err error) error { return mark(err, unavailable{}) }
 
@@ -48,7 +48,7 @@ func Unavailable(err error) error { return mark(err, unavailable{}) }
 func IsUnavailable(err error) bool { return is[unavailable](err) }
 
 // Backpressure marks err as the answer of a broker that works but takes nothing for this
-// topic now: its queue is full, or missing for a moment. The relay pauses its retries and
+// topic now: its queue is full, or missing for a moment. The relay delays its retries and
 // counts no attempt, however long that lasts. Other topics go on. The result is also
 // [Unavailable]. A nil err stays nil.
 func Backpressure(err error) error { return Unavailable(mark(err, backpressure{})) }
@@ -56,8 +56,8 @@ func Backpressure(err error) error { return Unavailable(mark(err, backpressure{}
 // IsBackpressure reports whether err was marked by [Backpressure].
 func IsBackpressure(err error) bool { return is[backpressure](err) }
 
-// RetryAfter marks err as the answer of a broker that asks for a pause. If err is also [Unavailable], the whole
-// destination pauses for that long. With [Backpressure] or a named [Class], only the class does. Otherwise only this message waits, for at
+// RetryAfter marks err as the answer of a broker that asks for a delay. If err is also [Unavailable], the whole
+// destination waits for that long. With [Backpressure] or a named [Class], only the class does. Otherwise only this message waits, for at
 // most Config.RetryMax. RetryAfter has no effect on a [Permanent] error. A nil err stays nil.
 func RetryAfter(err error, after time.Duration) error { return mark(err, after) }
 

@@ -153,9 +153,9 @@ type (
 		Published int
 		Took      time.Duration
 	}
-	// BreakerOpened reports an open circuit breaker: a destination's retries pause for Wait, and one is then tried.
+	// BreakerOpened reports an open circuit breaker: a destination's retries stop for Wait, and one is then tried.
 	// Destination is empty if the publisher names none. If Topic is set, only that topic
-	// pauses. If Class is set too, only that class of a [Classifier] does.
+	// waits. If Class is set too, only that class of a [Classifier] does.
 	BreakerOpened struct {
 		Destination string
 		Topic       string
@@ -163,7 +163,7 @@ type (
 		Err         error
 		Class       string
 	}
-	// BreakerClosed reports that the circuit breaker's pause of a destination or a topic has ended.
+	// BreakerClosed reports that the circuit breaker of a destination or a topic has closed.
 	BreakerClosed struct {
 		Destination string
 		Topic       string

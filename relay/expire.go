@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/expiry"
@@ -28,7 +27,8 @@ func mayExpire(it *window.Item) bool {
 func (r *Relay) readDeadlines(ctx context.Context, items []window.Item) error {
 	some := false
 	for i := range items {
-		switch it := &items[i]; {
+		it := &items[i]
+		switch {
 		case r.controller == nil, it.Headers[expiry.Header] == "":
 		case mayExpire(it):
 			it.Deadline = expiry.Parse(it.Headers[expiry.Header])
@@ -63,7 +63,7 @@ func (d *driver) expired(it *window.Item) bool {
 func (d *driver) expire(h *hold, it *window.Item) {
 	it.Deadline = deadline(it)
 	if it.Parked() {
-		h.unshelver.expired++
+		h.unshelver.noteExpiry()
 		for _, p := range it.Gate.Paces() {
 			p.Expired = d.now
 		}
@@ -71,19 +71,21 @@ func (d *driver) expire(h *hold, it *window.Item) {
 	h.window.Finish(it, window.Expired)
 }
 
-// unexpired expires those of a call's messages whose deadline has come, and returns the rest.
-func (d *driver) unexpired(h *hold, items []*window.Item) []*window.Item {
-	return slices.DeleteFunc(items, func(it *window.Item) bool {
-		late := d.expired(it) && it.Head()
-		if late {
+// dropExpired expires those of a call's messages whose deadline has come, and returns the rest.
+func (d *driver) dropExpired(h *hold, items []*window.Item) []*window.Item {
+	rest := items[:0]
+	for _, it := range items {
+		if d.expired(it) && it.Head() {
 			d.expire(h, it)
+		} else {
+			rest = append(rest, it)
 		}
-		return late
-	})
+	}
+	return rest
 }
 
-// recall returns the results of a call if one of its messages has expired while it waited to begin. Otherwise it returns nil.
-func (r *Relay) recall(messages []Message) (errs []error) {
+// recallErrors returns the results of a call if one of its messages has expired while it waited to begin. Otherwise it returns nil.
+func (r *Relay) recallErrors(messages []Message) (errs []error) {
 	for i := range messages {
 		if end := messages[i].Deadline; !end.IsZero() && !r.clock.now().Before(end) {
 			if errs == nil {

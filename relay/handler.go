@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/lastreason"
 	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/window"
@@ -46,7 +46,7 @@ type handlerTimeoutError struct{}
 func (handlerTimeoutError) Error() string { return "handler timeout" }
 func (handlerTimeoutError) Unwrap() error { return errPublishTimeout }
 
-// handle is [Relay.call] for a handler. It gives up waiting for its turn when leased or d.stop ends.
+// handle is [Relay.publish] for a handler. It gives up waiting for its turn when leased or d.stop ends.
 func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handling.Rules, call handling.Call, messages []Message) []error {
 	r := d.relay
 	if rules.Enter != nil {
@@ -70,29 +70,30 @@ func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handl
 		return ok && err == nil && !over.Load()
 	}
 	ctx := handling.WithCall(d.publish, call)
-	errs := r.call(ctx, rules.Timeout, handlerTimeoutError{}, messages) //nolint:contextcheck // the call outlives the lease
-	if err := errs[0]; len(errs) > 1 && err != nil && !isSplit(err) && !IsPermanent(err) && !IsUnavailable(err) && !errors.Is(err, errRecalled) {
-		return all(len(errs), fmt.Errorf("%w: %w", &handling.SplitError{Cause: "it has no result"}, err)) // it has hung or panicked
+	errs := r.publish(ctx, rules.Timeout, handlerTimeoutError{}, messages) //nolint:contextcheck // the call outlives the lease
+	if len(errs) > 1 && hasNoResult(errs[0]) {
+		return all(len(errs), fmt.Errorf("%w: %w", &handling.SplitError{Cause: "it has no result"}, errs[0]))
 	}
 	return errs
 }
 
-// gathers reports whether a queue of new messages waits for more, to fill a batch.
-func (d *driver) gathers(h *hold, q *window.Queue) bool {
-	rules := q.Flow.Class.Rules
-	it := q.Front()
-	if rules == nil || rules.Batch <= 1 || q.Kind != window.Ready || it.Part != 0 || h.ready.more || d.cfg.UntilEmpty {
+// hasNoResult reports whether a batch's error means that its handler has hung or panicked.
+func hasNoResult(err error) bool {
+	if err == nil || errors.Is(err, errRecalled) {
 		return false
 	}
-	return !h.window.Has(rules.Batch, q.Flow) && !d.reachedOrWake(it.Read.Add(rules.Wait-max(0, it.Row.Age)))
+	return !isSplit(err) && !IsPermanent(err) && !IsUnavailable(err)
 }
 
-// pickBatch takes the messages for a handler's next call, from all topics. A message that has failed before goes alone.
-func (d *driver) pickBatch(w *window.Window, q *window.Queue, most int) []*window.Item {
+// takeBatch takes the messages for a handler's next call, from all topics. A message that has failed before goes alone.
+func (d *driver) takeBatch(w *window.Window, q *window.Queue, most int) []*window.Item {
 	first := q.Front()
 	fits := func(it *window.Item) bool {
-		return it.Flow == first.Flow && it.Kind == first.Kind && it.Part == first.Part && it.Gate == first.Gate && !d.expired(it) &&
-			it.Row.Attempts == 0 && !strings.HasPrefix(it.Row.LastReason, handling.SplitReason)
+		sameRules := it.Flow == first.Flow && it.Kind == first.Kind && it.Gate == first.Gate
+		if !sameRules || it.Part != first.Part || d.expired(it) {
+			return false
+		}
+		return it.Row.Attempts == 0 && lastreason.Parse(it.Row.LastReason) != lastreason.Split
 	}
 	if most <= 1 || q.Flow.Single() || !fits(first) {
 		return q.Take(1)
@@ -104,11 +105,13 @@ func (d *driver) pickBatch(w *window.Window, q *window.Queue, most int) []*windo
 	return window.Follow(items, most, fits)
 }
 
-// split halves a batch that failed, and reports whether err asks for that. The halves stay in the window.
-func (d *driver) split(items []*window.Item, err error) bool {
-	if !isSplit(err) || interrupted(err) || errors.Is(err, errPublishTimeout) {
-		return false
-	}
+// shouldSplit reports whether err asks to halve a batch. One that timed out or was interrupted leaves the window instead.
+func shouldSplit(err error) bool {
+	return isSplit(err) && !interrupted(err) && !errors.Is(err, errPublishTimeout)
+}
+
+// split halves a batch that failed. The halves stay in the window.
+func (d *driver) split(items []*window.Item, err error) {
 	for i, it := range items {
 		if i == 0 || i == len(items)/2 {
 			d.parts++
@@ -116,7 +119,6 @@ func (d *driver) split(items []*window.Item, err error) bool {
 		it.Part = d.parts
 		it.Err = err
 	}
-	return true
 }
 
 func isSplit(err error) bool {

@@ -30,6 +30,13 @@ type notes struct {
 	next    time.Time          // the earliest time to write it
 }
 
+// add makes a note the next to write, unless it is nil or comes too soon.
+func (n *notes) add(now time.Time, note *control.WrongHash) {
+	if note != nil && !now.Before(n.next) {
+		n.waiting = note
+	}
+}
+
 // writeNote starts to write the waiting note, so that status shows the wrong hash. A run ends only after the write. Delivery does
 // not depend on it, so its failures are not [Erred] events.
 func (d *driver) writeNote() {
@@ -50,7 +57,7 @@ func (d *driver) writeNote() {
 		err := r.connected(ctx, func(ctx context.Context) error { return note.Report(ctx, r.controller, r.db) })
 		return func() {
 			// Try again, unless the schema or the grants are too old for the control table.
-			if class := r.classify(err); err != nil && class != dialect.Missing && class != dialect.Other && n.waiting == nil {
+			if err != nil && !r.isLasting(err) && n.waiting == nil {
 				n.waiting = note
 			}
 		}

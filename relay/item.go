@@ -6,14 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/expiry"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/lastreason"
 	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -49,18 +48,17 @@ func appendItems(items []window.Item, rows []dialect.Row) []window.Item {
 	return items
 }
 
-// requeued begins the reason of an undecodable message that an operator has requeued. Receivers look for it among the retries.
-const requeued = "undecodable, and waits an hour for a running receiver to decode it again: "
-
 // forOperator returns an error for what a receiver has stored only for an operator.
 func forOperator(it *window.Item) error {
-	switch reason := it.Headers[reserved.Reason]; {
+	reason := it.Headers[reserved.Reason]
+	switch {
 	case it.Row.Type == reserved.Lost && reason != "":
 		return Permanent(errors.New("this is the notice of a loss: discard it: " + reason))
 	case it.Row.Type != reserved.Undecodable:
 		return nil
-	case it.Parked() && reserved.Redecodes(it.Headers) && !strings.HasPrefix(it.Row.LastReason, requeued):
-		return &handling.LaterError{Err: errors.New(requeued + reason), Delay: time.Hour}
+	case it.Parked() && reserved.Redecodes(it.Headers) && lastreason.Parse(it.Row.LastReason) != lastreason.Requeued:
+		// An operator has requeued it. Receivers look for it among the retries.
+		return &handling.LaterError{Err: errors.New(lastreason.RequeuedPrefix + reason), Delay: time.Hour}
 	default:
 		return Permanent(errors.New("undecodable: " + reason))
 	}
@@ -102,7 +100,7 @@ func settlement(items []*window.Item, archive bool) dialect.Settlement {
 			*expired = append(*expired, it.Row.Ref())
 		case window.Shelved:
 			f := dialect.Failure{Ref: it.Row.Ref(), Attempts: it.Row.Attempts, Delay: it.Delay, Blocking: it.Row.KeyHash.Valid}
-			f.Reason = cmp.Or(it.Row.LastReason, control.ShelfReason)
+			f.Reason = cmp.Or(it.Row.LastReason, lastreason.ShelvedText)
 			if it.Err != nil { // its batch has failed
 				f.Reason = reason(it.Err)
 			}

@@ -6,138 +6,162 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 )
 
-// tenure is the state of a hold's lease.
-type tenure struct {
+// This file claims, renews and releases a lane's lease.
+
+// leaser is the state of a hold's lease.
+type leaser struct {
 	lease      dialect.Lease
+	leaseState leaseState
 	publishing context.Context //nolint:containedctx // ends with the lease or the grace period
 	cancel     context.CancelCauseFunc
 
-	leasing bool // a claim, renewal or release is under way
-	leased  bool // the claim has succeeded
-	lost    bool // the fence refused a write, or a settle failed for good
-	// since is when the claim began. until is when the lease expires by the local clock, measured from
-	// before the request.
-	since, until, renewAt time.Time
+	claimedAt time.Time // when the claim began
+	expiresAt time.Time // by the local clock, measured from before the last request
+	renewAt   time.Time
 }
 
-// claimOffers claims the lanes that the last poll found, as long as fewer than Config.Workers held lanes have a backlog.
-func (d *driver) claimOffers() {
-	workers := 0
-	for _, h := range d.holds {
-		// A lane that is kept beyond its turn only waits for its calls, so it does not count as a worker.
-		if !h.turn.behind.IsZero() && !d.behindForTurn(h) {
-			workers++
-		}
-	}
-	d.polls.offers = slices.DeleteFunc(d.polls.offers, func(c dialect.Candidate) bool {
-		if workers >= d.cfg.Workers || d.relay.controls.halted.Load() || !d.mayClaim(&d.relay.lanes[c.Lane]) {
-			return false
-		}
-		workers++
-		d.claim(c)
-		return true
-	})
-}
+// leaseState says which query about the lease is under way. A hold has one at a time.
+type leaseState uint8
+
+const (
+	// leaseClaiming allows no work yet. If the claim fails, the hold ends.
+	leaseClaiming leaseState = iota
+	// leaseHeld allows work, a renewal and the release.
+	leaseHeld
+	// leaseRenewing allows work. The release waits for the renewal.
+	leaseRenewing
+	// leaseReleasing allows nothing. The hold ends whatever the result.
+	leaseReleasing
+)
+
+// leased reports whether the claim has succeeded, and the release has not begun.
+func (l *leaser) leased() bool { return l.leaseState == leaseHeld || l.leaseState == leaseRenewing }
 
 // claim begins a hold, and leases its lane. Stopping the relay does not cancel the query, because a
 // canceled claim might still commit and block the lane for a whole lease.
 func (d *driver) claim(c dialect.Candidate) {
 	r := d.relay
-	l := &d.relay.lanes[c.Lane]
-	began := d.now
-	lease := dialect.Lease{Lane: c.Lane, Owner: d.cfg.Owner}
-	h := &hold{lane: l, tenure: tenure{lease: lease, leasing: true}, reader: reader{unread: true}, turn: turn{behind: d.now}}
-	h.publishing, h.cancel = context.WithCancelCause(d.publish)
-	h.want(c)
-	if c.Owned && c.Epoch != l.claimedAt {
-		h.ready.inherited = true
-		h.due.inherited = c.Due
-	}
-	l.pins.expire(d.now)
-	l.hold = h
-	d.holds = append(d.holds, h)
+	h := d.addHold(c)
+	var epoch int64
 	var ok bool
 	d.query(d.work, "claim", func(ctx context.Context) (err error) {
-		lease.Epoch, ok, err = r.store.Claim(ctx, r.db, lease.Lane, lease.Owner, d.cfg.Lease)
+		epoch, ok, err = r.store.Claim(ctx, r.db, c.Lane, d.cfg.Owner, d.cfg.Lease)
 		if ok && err == nil {
-			r.observe(Claimed{Lane: lease.Lane, Epoch: lease.Epoch})
+			r.observe(Claimed{Lane: c.Lane, Epoch: epoch})
 		}
 		return err
 	}, func(err error) {
 		if err != nil || !ok { // if the claim did commit, a later poll offers us the lane again
-			d.drop(h)
-			l.backoffUntil = d.now.Add(min(d.cfg.PollMin, maxShortWait))
+			d.dropHold(h)
+			h.lane.backoffUntil = d.now.Add(d.cfg.minBackoff())
 			return
 		}
-		if lease.Epoch <= l.claimedAt { // the database has lost an earlier claim
-			r.failover.Store(true)
-		}
-		h.leasing = false
-		h.leased = true
-		h.lease = lease
-		l.changed = true
-		l.claimedAt = lease.Epoch
-		h.since = began
-		h.turn.behind = d.now
-		l.dueLast = lease.Epoch%2 == 1 // a turn may last for only one call, so ready and due messages go first by turns
-		d.noteRenewal(h, began)
-		d.doubt(h)
+		d.finishClaim(h, epoch)
 	})
+}
+
+func (d *driver) addHold(c dialect.Candidate) *hold {
+	l := &d.relay.lanes[c.Lane]
+	h := &hold{lane: l}
+	h.lease = dialect.Lease{Lane: c.Lane, Owner: d.cfg.Owner}
+	h.leaseState = leaseClaiming
+	h.claimedAt = d.now
+	h.publishing, h.cancel = context.WithCancelCause(d.publish)
+	h.turn.begin(d.now)
+	h.reader.polled(c)
+	if c.Owned && c.Epoch != l.claimedEpoch {
+		h.reader.inherit(c)
+	}
+	l.pins.expire(d.now)
+	l.hold = h
+	d.holds = append(d.holds, h)
+	return h
+}
+
+func (d *driver) dropHold(h *hold) {
+	h.cancel(nil)
+	h.lane.hold = nil
+	d.holds = without(d.holds, h)
+}
+
+// without removes v from s, in place.
+func without[T comparable](s []T, v T) []T {
+	return slices.DeleteFunc(s, func(other T) bool { return other == v })
+}
+
+// finishClaim records a claim that has succeeded.
+func (d *driver) finishClaim(h *hold, epoch int64) {
+	l := h.lane
+	if epoch <= l.claimedEpoch { // the database has lost an earlier claim
+		d.relay.failover.Store(true)
+	}
+	l.changed = true
+	l.claimedEpoch = epoch
+	l.dueLast = epoch%2 == 1 // a turn may last for only one call, so ready and due messages go first by turns
+
+	h.lease.Epoch = epoch
+	h.leaseState = leaseHeld
+	h.turn.begin(d.now)
+	d.noteRenewal(h, h.claimedAt)
+	d.awaitRulesIfLate(h)
 }
 
 // noteRenewal records a renewal that was requested at began.
 func (d *driver) noteRenewal(h *hold, began time.Time) {
-	if until := began.Add(d.cfg.Lease); until.After(h.until) {
-		h.until = until
+	expiresAt := began.Add(d.cfg.Lease)
+	if expiresAt.After(h.expiresAt) {
+		h.expiresAt = expiresAt
 		h.renewAt = began.Add(d.cfg.Lease / 3)
 	}
 }
 
 // keepLease renews a lane's lease when that is due. It closes the hold when the relay stops or the lease expires.
 func (d *driver) keepLease(h *hold) {
-	if d.stop.Err() != nil {
+	if d.stopped() {
 		h.close()
 	}
-	if !h.leased || h.lost {
+	if !h.leased() || h.lost() {
 		return
 	}
-	if d.reachedOrWake(h.until) {
+	if d.reachedOrWake(h.expiresAt) {
 		// Another relay may own the lane now. The settle is still tried, and the fence refuses it in that case.
 		h.cancel(errLeaseLost)
 		h.close()
 	}
-	if h.leasing || h.closed && !h.busy() || !d.reachedOrWake(h.renewAt) {
-		return
+	aboutToRelease := h.closed() && !h.busy()
+	if h.leaseState == leaseHeld && !aboutToRelease && d.reachedOrWake(h.renewAt) {
+		d.renew(h)
 	}
+}
+
+func (d *driver) renew(h *hold) {
 	r := d.relay
 	began := d.now
-	most := d.cfg.Lease / 3 // a short timeout leaves time to reconnect
-	if left := h.until.Sub(began); left > 0 {
-		most = min(most, left/2) // leave time for another try
+	timeout := d.cfg.Lease / 3 // a short timeout leaves time to reconnect
+	if left := h.expiresAt.Sub(began); left > 0 {
+		timeout = min(timeout, left/2) // leave time for another try
 	}
-	h.leasing = true
-	ok := false
+	h.leaseState = leaseRenewing
 	settling := h.settling
-	queued := false
+	var ok, behindSettle bool
 	d.query(d.work, "extend", func(ctx context.Context) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, most)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		ok, err = r.store.Extend(ctx, r.db, h.lease, d.cfg.Lease)
 		// The renewal may time out waiting for our own settle's lock. That is no failure: the settle
 		// renews the lease too.
-		queued = settling && (r.classify(err) == dialect.Conflict || batchsize.OverLimit(ctx, r.store, err))
-		if queued {
+		behindSettle = settling && (r.classify(err) == dialect.Conflict || batchsize.OverLimit(ctx, r.store, err))
+		if behindSettle {
 			return nil
 		}
 		return err
 	}, func(err error) {
-		h.leasing = false
+		h.leaseState = leaseHeld
 		switch {
-		case err != nil, queued:
+		case err != nil, behindSettle:
 			h.renewAt = d.now.Add(d.cfg.Lease / 10)
 		case ok:
 			d.noteRenewal(h, began)
@@ -147,26 +171,18 @@ func (d *driver) keepLease(h *hold) {
 	})
 }
 
-// lose stops all work in a lane that is no longer ours.
-func (d *driver) lose(h *hold) {
-	h.lost = true
-	h.cancel(errLeaseLost)
-	h.close()
-	d.relay.failover.Store(true)
-}
-
 // release gives up a lane that has nothing under way. If the query fails, the lease expires or
 // this relay claims the lane again.
 func (d *driver) release(h *hold) {
 	r := d.relay
 	lease := h.lease
+	lost := h.lost()
 	h.close()
-	h.leasing = true
-	h.leased = false
-	h.turn.behind = time.Time{}
+	h.leaseState = leaseReleasing
+	h.turn.end()
 	d.query(d.work, "release", func(ctx context.Context) error {
 		defer h.trail.Erase(ctx)
-		if h.lost {
+		if lost {
 			r.observe(LeaseLost{Lane: lease.Lane, Epoch: lease.Epoch, Accepted: h.unsettled})
 			if h.trail != nil { // the lease may still be ours, if only the trail has failed
 				return r.store.Release(ctx, r.db, lease)
@@ -174,25 +190,13 @@ func (d *driver) release(h *hold) {
 			return nil
 		}
 		err := r.store.Release(ctx, r.db, lease)
-		r.observe(Released{Lane: lease.Lane, Epoch: lease.Epoch, Published: h.published, Took: time.Since(h.since)})
+		r.observe(Released{Lane: lease.Lane, Epoch: lease.Epoch, Published: h.published, Took: time.Since(h.claimedAt)})
 		return err
 	}, func(error) {
-		d.drop(h)
+		d.dropHold(h)
 		h.lane.changed = true
-		if h.missed && !d.now.Before(h.lane.backoffUntil) {
+		if h.missed && !h.lane.inBackoff(d.now) {
 			d.pollNow()
 		}
 	})
-}
-
-func (d *driver) drop(h *hold) {
-	h.cancel(nil)
-	h.lane.hold = nil
-	d.holds = slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h })
-}
-
-// backOff pauses a lane, for longer each time, so that the relay does not spin on it.
-func (d *driver) backOff(h *hold, most time.Duration) {
-	h.lane.failures++
-	h.lane.backoffUntil = d.now.Add(d.relay.dice.Jitter(backoff.Ceiling(h.lane.failures, min(d.cfg.PollMin, maxShortWait), most)))
 }

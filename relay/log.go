@@ -116,7 +116,7 @@ func (l *Log) Observe(e Event) {
 	case Failed:
 		level := slog.LevelWarn
 		if _, postponed := later(e.Err); postponed || untried(e.Err) || IsBackpressure(e.Err) {
-			level = slog.LevelDebug // nothing has failed, or the pause itself is logged, once for all its messages
+			level = slog.LevelDebug // nothing has failed, or the open breaker is logged, once for all its messages
 		}
 		l.repeats.add(lineKind{level, "message failed, will be tried again", ErrorKind(e.Err)}, append(l.message(e.Message),
 			"type", e.Type, "counted", e.Counted, "delay", e.Delay, "kind", ErrorKind(e.Err), "error", e.Err)...)
@@ -238,7 +238,12 @@ func (l *Log) failed(message, op string, err error, args ...any) {
 
 // succeeded logs the end of an outage, if there was one, with the number of failures during it.
 func (l *Log) succeeded(settle bool) {
-	if args := l.outage.succeed(settle); args != nil && l.repeats.add(lineKind{slog.LevelInfo, "database is back", ""}, args...) {
+	args := l.outage.succeed(settle)
+	if args == nil {
+		return
+	}
+	first := l.repeats.add(lineKind{slog.LevelInfo, "database is back", ""}, args...)
+	if first {
 		l.repeats.forget(inOutage)
 	}
 }
@@ -265,7 +270,7 @@ func (l *Log) message(m Message) []any {
 // correlations are the headers that link the logs of several programs.
 var correlations = []string{"traceparent", "correlation-id", "correlationid", "x-correlation-id"}
 
-// named returns whether a breaker pauses a "topic" or a "destination", and a log attribute with its name, if any.
+// named returns whether a breaker belongs to a "topic" or a "destination", and a log attribute with its name, if any.
 func named(destination, topic, class string) (what string, args []any) {
 	if class != "" {
 		return "topic", []any{"topic", topic, "class", class}

@@ -3,12 +3,11 @@ package relay
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/lastreason"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/window"
@@ -42,7 +41,9 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 			failed = append(failed, i)
 		}
 	}
-	if !d.split(c.items, errs[0]) {
+	if shouldSplit(errs[0]) {
+		d.split(c.items, errs[0])
+	} else {
 		for _, i := range failed {
 			d.fail(h, c, c.items[i], errs[i])
 		}
@@ -51,10 +52,12 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 		w.Return(it)
 	}
 	c.End(d.now)
-	h.calls = slices.DeleteFunc(h.calls, func(other *call) bool { return other == c })
+	h.calls = without(h.calls, c)
 	h.active = d.now
 	d.answered = d.now
-	h.ready.wanted = h.ready.wanted || h.passing && w.Waiting == 0
+	if w.Waiting == 0 {
+		h.reader.keysFreed()
+	}
 	if !c.Flow.Class.Failing(d.now) { // otherwise let other relays find new messages first
 		d.pollSoon()
 	}
@@ -63,13 +66,13 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 // fail sets the outcome of a message that the broker has not accepted. Only the error decides what that costs.
 func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 	f := it.Flow
-	away := IsUnavailable(err)
+	unavailable := IsUnavailable(err)
 	timeout := errors.Is(err, errPublishTimeout)
 	delay, postponed := later(err)
 	switch {
 	case IsPermanent(err):
 		f.Class.Answered(d.now)
-		d.spend(h, it, err)
+		d.spendAttempt(h, it, err)
 	case interrupted(err) && it.Watched: // the process lives, so take back the mark, which may have been stored
 		d.park(h, it, errUnreleased, d.cfg.PollMax)
 	case interrupted(err):
@@ -80,29 +83,40 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 	case postponed:
 		f.Class.Answered(d.now)
 		d.park(h, it, err, delay)
-	case away || timeout && !f.Class.CountsTimeouts:
+	case unavailable || timeout && !f.Class.CountsTimeouts:
 		f.Fail(timeout)
-		outage := class.Outage{Err: err, Began: c.Began, Local: !away || IsBackpressure(err)}
-		if last := it.Row.LastReason; last != "" && last != control.ShelfReason && !it.Watched && !strings.HasPrefix(last, errSetAside.Error()) {
+		outage := class.Outage{Err: err, Began: c.Began, Local: !unavailable || IsBackpressure(err)}
+		if failedBefore(it) {
 			outage.Age = it.Row.Age
 		}
-		if away {
+		if unavailable {
 			outage.Asked = min(AskedDelay(err), 365*24*time.Hour) // cap the delay so that sums do not overflow
 		}
-		d.park(h, it, err, f.RecordOutage(d.now, outage))
+		wait := f.RecordOutage(d.now, outage)
+		d.park(h, it, err, wait)
 	case timeout:
 		f.Fail(true)
-		d.spend(h, it, fmt.Errorf("the handler took longer than its timeout, %v: %w", d.cfg.rules(f.Class).Timeout, err))
+		d.spendAttempt(h, it, fmt.Errorf("the handler took longer than its timeout, %v: %w", d.cfg.rules(f.Class).Timeout, err))
 	default:
 		f.Fail(false)
 		f.Class.Answered(d.now)
-		d.spend(h, it, err)
+		d.spendAttempt(h, it, err)
 	}
-	d.noteTrouble(h, f.Class, it.Delay)
+	d.noteIfFailing(h, f.Class, it.Delay)
 }
 
-// spend counts a failed attempt, and schedules a retry or makes the message dead.
-func (d *driver) spend(h *hold, it *window.Item, err error) {
+// failedBefore reports whether a message was parked because a try of its own had failed.
+func failedBefore(it *window.Item) bool {
+	switch lastreason.Parse(it.Row.LastReason) {
+	case lastreason.None, lastreason.Shelved, lastreason.SetAside:
+		return false
+	default:
+		return !it.Watched
+	}
+}
+
+// spendAttempt counts a failed attempt, and schedules a retry or makes the message dead.
+func (d *driver) spendAttempt(h *hold, it *window.Item, err error) {
 	attempt := it.Row.Attempts + 1
 	rules := d.cfg.rules(it.Flow.Class)
 	it.Counted = true
@@ -133,7 +147,7 @@ func (d *driver) park(h *hold, it *window.Item, err error, delay time.Duration) 
 	h.window.Finish(it, window.Failed)
 }
 
-// reportBreaker passes the beginning or end of a pause to the observer.
+// reportBreaker tells the observer that a circuit breaker has opened or closed.
 func (r *Relay) reportBreaker(c class.Change) {
 	if c.Err != nil {
 		r.observe(BreakerOpened{Destination: c.Destination, Topic: c.Topic, Class: c.Class, Wait: c.Wait, Err: c.Err})

@@ -12,36 +12,51 @@ import (
 
 // This file gets the tokens of a pace. All relays book them from one schedule in the database.
 
-// countTokens brings each pace up to date: the tokens that it has, and who waits for them.
+// countTokens brings each pace up to date: the tokens that it has, and the messages that wait for them.
 func (d *driver) countTokens() {
-	gates := d.relay.gates
-	if len(gates.Paces()) == 0 {
+	paces := d.relay.gates.Paces()
+	if len(paces) == 0 {
 		return
 	}
-	for _, p := range gates.Paces() {
+	for _, p := range paces {
 		p.Step(d.reachedOrWake)
 	}
-	// A promise lapses, so that messages that cannot get a call do not hold up the others of their pace.
+	// A promise lapses after tokenWait, so that messages that cannot get a call do not hold up the others of their pace.
 	for _, h := range d.holds {
-		f := &h.unshelver
-		if p := gates.Pace(f.shelf); p != nil && (f.running || f.unread || h.reading && h.lane.dueLast) && !d.reachedOrWake(f.began.Add(tokenWait)) {
-			p.Promised += f.rows
-		}
+		d.promiseUnshelved(h)
 		for _, q := range h.window.Queues() {
-			for _, p := range q.Gate.Paces() {
-				p.Wanted = p.Wanted || q.Len() > 0
-				if q.Kind == window.Retry && q.Len() > 0 && !d.reachedOrWake(q.Front().Read.Add(tokenWait)) {
-					p.Promised += q.Len()
-				}
-			}
+			d.promiseQueued(q)
 		}
 	}
 }
 
-// book starts a booking for each pace that is short of tokens.
-func (d *driver) book() {
+// promiseUnshelved keeps tokens for the messages that are between their shelf and the window.
+func (d *driver) promiseUnshelved(h *hold) {
+	last := &h.unshelver.last
+	p := d.relay.gates.Pace(last.shelf)
+	underWay := h.unshelver.state != unshelveIdle || h.reader.state == readingDue
+	if p != nil && underWay && !d.reachedOrWake(last.began.Add(tokenWait)) {
+		p.Promised += last.rows
+	}
+}
+
+// promiseQueued asks for tokens for a queue's messages. If those are retries, it keeps the tokens for them.
+func (d *driver) promiseQueued(q *window.Queue) {
+	if q.Len() == 0 {
+		return
+	}
+	for _, p := range q.Gate.Paces() {
+		p.Wanted = true
+		if q.Kind == window.Retry && !d.reachedOrWake(q.Front().Read.Add(tokenWait)) {
+			p.Promised += q.Len()
+		}
+	}
+}
+
+// bookTokens starts a booking for each pace that is short of tokens.
+func (d *driver) bookTokens() {
 	for _, p := range d.relay.gates.Paces() {
-		if p.Short() && d.stop.Err() == nil && d.reachedOrWake(p.BookAt) {
+		if p.Short() && !d.stopped() && d.reachedOrWake(p.BookAt) {
 			d.bookLot(p)
 		}
 	}

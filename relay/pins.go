@@ -36,11 +36,13 @@ const (
 func (p *pins) none() bool { return len(p.rows) == 0 }
 
 // allowance returns how much more a read must ask for, to get past the rows it will skip.
-func (p *pins) allowance(known window.Known) window.Load {
+func (p *pins) allowance(known window.Known) window.Load { return p.passed.AtLeast(known.Load) }
+
+// resetAllowance forgets what earlier reads had to skip, if no pin or key is in the way any more.
+func (p *pins) resetAllowance(known window.Known) {
 	if p.none() && len(known.Keys) == 0 {
 		p.passed = window.Load{}
 	}
-	return p.passed.AtLeast(known.Load)
 }
 
 // skip removes the pinned and the known rows from a read's result. further reports whether another
@@ -53,7 +55,9 @@ func (p *pins) skip(now time.Time, items []window.Item, known window.Known) (res
 	rest = slices.DeleteFunc(items, func(it window.Item) bool {
 		ref := it.Row.Ref()
 		key := it.Row.KeyHash
-		skips := known.Rows[ref] || now.Before(p.rows[ref].until) || key.Valid && (known.Keys[key.V] || now.Before(p.keys[key.V]))
+		byRow := known.Rows[ref] || now.Before(p.rows[ref].until)
+		byKey := key.Valid && (known.Keys[key.V] || now.Before(p.keys[key.V]))
+		skips := byRow || byKey
 		if skips {
 			skipped = skipped.Plus(it.Load())
 		}

@@ -12,8 +12,8 @@ import (
 type poller struct {
 	next      time.Time     // when the next poll is due
 	notBefore time.Time     // only a wake-up starts a poll before this time
-	interval  time.Duration // the pause that will follow the next poll
-	immediate bool
+	interval  time.Duration // the wait that will follow the next poll
+	immediate bool          // the next poll starts at once
 	running   bool
 	last      time.Time // when the last poll began
 	// offers are the free lanes with work, least recently served first.
@@ -23,7 +23,7 @@ type poller struct {
 	clean, checked bool
 }
 
-// After a slow poll, an idle relay pauses at least searchFactor times its duration, up to maxShortWait, so
+// After a slow poll, an idle relay waits at least searchFactor times its duration, up to maxShortWait, so
 // that it does not load a busy server. A relay with traffic does not, or a distant server would multiply its latency.
 const (
 	slowPoll     = 5 * time.Millisecond
@@ -41,13 +41,13 @@ func (d *driver) pollSoon() {
 	p := &d.polls
 	p.interval = d.cfg.PollMin
 	p.clean = false
-	if soon := d.now.Add(p.interval); soon.Before(p.next) && d.enough == nil {
+	if soon := d.now.Add(p.interval); soon.Before(p.next) && !d.isDrain() {
 		p.next = soon
 	}
 }
 
-// searchTime returns how long a search of one lane took, from which callers compute a pause. The result is
-// capped, so that one very slow query pauses reads for at most Config.BreakerMax.
+// searchTime returns how long a search of one lane took, as the basis of a delay. The result is
+// capped, so that one very slow query delays reads for at most Config.BreakerMax.
 func (d *driver) searchTime(began time.Time) time.Duration {
 	return min(d.now.Sub(began), d.cfg.BreakerMax/searchFactor)
 }
@@ -56,43 +56,59 @@ func (d *driver) searchTime(began time.Time) time.Duration {
 func (d *driver) poll() {
 	p := &d.polls
 	if d.ending {
-		if !p.running && slices.ContainsFunc(d.holds, func(h *hold) bool { return !h.doubted.IsZero() && !h.closed }) {
+		if !p.running && slices.ContainsFunc(d.holds, (*hold).awaitsRules) {
 			d.startPoll()
 		}
 		return
 	}
 	d.claimOffers()
-	if d.draining() {
+	if d.saturated() {
 		p.notBefore = p.last.Add(min(d.cfg.PollMax, maxShortWait))
 	}
 	d.endIfDone()
-	if d.ending || p.running || !p.immediate && (!d.reachedOrWake(p.next) || !d.reachedOrWake(p.notBefore)) {
+	if !d.pollDue() {
 		return
 	}
+	d.scheduleNextPoll()
+
+	polledLately := d.now.Sub(p.last) < min(10*d.cfg.PollMin, d.cfg.PollMax/2)
+	if !polledLately || !d.holdsAll() {
+		d.startPoll()
+		return
+	}
+	for _, h := range d.holds {
+		h.reader.ready.signal()
+	}
+	d.read()
+	d.wakeAt(p.next)
+}
+
+func (d *driver) pollDue() bool {
+	p := &d.polls
+	if d.ending || p.running {
+		return false
+	}
+	return p.immediate || d.reachedOrWake(p.next) && d.reachedOrWake(p.notBefore)
+}
+
+// scheduleNextPoll sets the time of the poll after this one, and doubles the interval.
+func (d *driver) scheduleNextPoll() {
+	p := &d.polls
 	wait := d.relay.dice.Jitter(p.interval)
-	p.immediate = false
-	p.interval = min(2*p.interval, d.cfg.PollMax)
-	if d.enough != nil {
+	if d.isDrain() {
 		wait = max(wait, d.cfg.PollMax/2) // the caller of Drain reports new work
 	}
 	p.next = d.now.Add(wait)
-	if d.holdsAll() && d.now.Sub(p.last) < min(10*d.cfg.PollMin, d.cfg.PollMax/2) {
-		for _, h := range d.holds {
-			h.ready.wanted = true
-		}
-		d.read()
-		d.reachedOrWake(p.next)
-		return
-	}
-	d.startPoll()
+	p.immediate = false
+	p.interval = min(2*p.interval, d.cfg.PollMax)
 }
 
-// draining reports whether every worker has a lane with more messages than it could read, so that a poll would
+// saturated reports whether every worker has a lane with more messages than it could read, so that a poll would
 // only slow it down. Messages that merely wait for a publish call do not count: one read of a trickle can fill all calls.
-func (d *driver) draining() bool {
+func (d *driver) saturated() bool {
 	lanes := 0
 	for _, h := range d.holds {
-		if h.ready.more || h.due.more {
+		if h.reader.hasBacklog() {
 			lanes++
 		}
 	}
@@ -101,10 +117,10 @@ func (d *driver) draining() bool {
 
 // holdsAll reports whether the relay holds every lane, so that a round's read can replace a poll for ready messages.
 func (d *driver) holdsAll() bool {
-	if slices.ContainsFunc(d.holds, func(h *hold) bool { return h.closed }) {
+	if slices.ContainsFunc(d.holds, func(h *hold) bool { return h.closed() }) {
 		return false // a round does not read a closed lane
 	}
-	return d.relay.rounder != nil && len(d.holds) == len(d.relay.lanes) && d.enough == nil && !d.cfg.UntilEmpty
+	return d.relay.rounder != nil && len(d.holds) == len(d.relay.lanes) && !d.endsWhenEmpty()
 }
 
 func (d *driver) startPoll() {
@@ -119,40 +135,51 @@ func (d *driver) startPoll() {
 		r.lanes[i].changed = false
 	}
 	floors := r.floors.ForPoll()
+	rules := &rulesRead{State: r.controls.state(), readable: r.controls.readable, surveyDue: d.surveyDue()}
 	var found []dialect.Candidate
-	l := &rulesRead{State: r.controls.state(), readable: r.controls.readable, survey: d.surveyDue()}
 	d.query(d.stop, "poll", func(ctx context.Context) (err error) {
 		if r.sweeper != nil {
 			found, err = r.sweeper.PollAbove(ctx, r.db, d.cfg.Owner, floors, len(r.lanes))
 		} else {
 			found, err = r.store.Poll(ctx, r.db, d.cfg.Owner, len(r.lanes))
 		}
-		if err == nil {
-			r.observe(Polled{Lanes: len(found), Took: time.Since(began)})
-			err = r.readRules(ctx, l)
-		}
-		return err
-	}, func(err error) {
 		if err != nil {
-			found = nil
-			l.survey = false
+			return err
 		}
-		if took := d.now.Sub(began); took >= slowPoll && len(found) == 0 && len(d.holds) == 0 {
-			p.notBefore = d.now.Add(min(searchFactor*took, maxShortWait))
+		r.observe(Polled{Lanes: len(found), Took: time.Since(began)})
+		return r.readRules(ctx, rules)
+	}, func(err error) { d.finishPoll(began, found, rules, err) })
+}
+
+// finishPoll takes the result of a poll.
+func (d *driver) finishPoll(began time.Time, found []dialect.Candidate, rules *rulesRead, err error) {
+	p := &d.polls
+	p.running = false
+	if err != nil {
+		found = nil
+	}
+	took := d.now.Sub(began)
+	if took >= slowPoll && len(found) == 0 && len(d.holds) == 0 {
+		p.notBefore = d.now.Add(min(searchFactor*took, maxShortWait))
+	}
+
+	p.offers = p.offers[:0]
+	for _, c := range found {
+		claimable := d.noteCandidate(c)
+		if claimable {
+			p.offers = append(p.offers, c)
 		}
-		p.running = false
-		p.offers = slices.DeleteFunc(found, func(c dialect.Candidate) bool { return !d.noteCandidate(c) })
-		d.applyRules(l)
-		if isRefusal(err) {
-			d.refuse(err)
-		}
-		d.reassure(began, err)
-		d.readHorizon(false)
-		if d.enough != nil && d.stop.Err() == nil && !d.ending {
-			d.claimOffers()
-			d.ending = d.enough()
-		}
-	})
+	}
+	d.applyRules(rules)
+	if isRefusal(err) {
+		d.refuse(err)
+	}
+	d.endWaitForRules(began, err)
+	d.readHorizon(false)
+	if d.isDrain() && !d.stopped() && !d.ending {
+		d.claimOffers()
+		d.ending = d.enough()
+	}
 }
 
 // noteCandidate handles a lane that a poll found, and updates its hold, if any. It reports whether to claim the lane.
@@ -167,19 +194,19 @@ func (d *driver) noteCandidate(c dialect.Candidate) bool {
 	case h == nil && stale:
 		d.pollNow()
 	case h == nil:
-		if l.freeSince.IsZero() || l.freeAt != c.Epoch {
+		if l.freeSince.IsZero() || l.freeEpoch != c.Epoch {
 			l.freeSince = d.now
-			l.freeAt = c.Epoch
+			l.freeEpoch = c.Epoch
 		}
 		return true
-	case h.closed:
+	case h.closed():
 		h.missed = true
-	case h.leased && !stale && c.Epoch != h.lease.Epoch:
+	case h.leased() && !stale && c.Epoch != h.lease.Epoch:
 		d.lose(h) // another relay claimed the lane, or a failover lost our claim
 		h.missed = true
 	default:
-		h.want(c)
-		if c.Due && d.inTrouble(h) {
+		h.reader.polled(c)
+		if c.Due && d.failsIn(h) {
 			h.active = d.now // keep the lane: after a release, the next poll would find it again
 		}
 	}
@@ -195,17 +222,24 @@ func (d *driver) idle() bool {
 func (d *driver) endIfDone() {
 	r := d.relay
 	p := &d.polls
+	pollPending := p.running || p.immediate
+	if !d.endsWhenEmpty() || pollPending || !d.idle() {
+		return
+	}
 	switch {
-	case d.enough == nil && !d.cfg.UntilEmpty, p.running, p.immediate, !d.idle():
-	case !p.clean:
+	case !p.clean: // work may have come since the last poll began
 		p.immediate = true
-	case d.enough != nil:
+	case d.isDrain():
 		d.ending = true
 	case !p.checked:
 		p.checked = true
 		d.start(func() func() {
 			empty := r.Empty(d.stop)
-			return func() { d.ending = d.ending || empty && d.idle() }
+			return func() {
+				if empty && d.idle() {
+					d.ending = true
+				}
+			}
 		})
 	}
 }

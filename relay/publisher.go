@@ -78,7 +78,7 @@ type Classifier interface {
 	Classify(topic, messageType string) Class
 }
 
-// Class describes messages that share a limit of calls, and pause together.
+// Class describes messages that share a limit of calls and a circuit breaker.
 type Class struct {
 	// Name names the class, across topics. If it is empty, the class is the topic.
 	Name string
@@ -89,8 +89,8 @@ type Class struct {
 }
 
 // Destinations is an optional interface of a [Publisher] that serves several brokers. Destination
-// returns the name of a topic's broker. The name appears in events. If one broker asks for a pause
-// with [RetryAfter], the others are not paused.
+// returns the name of a topic's broker. The name appears in events. If one broker asks for a delay
+// with [RetryAfter], the others go on.
 type Destinations interface {
 	Destination(topic string) string
 }

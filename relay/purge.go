@@ -11,7 +11,8 @@ import (
 
 // purge purges once per period until ctx ends.
 func (r *Relay) purge(ctx context.Context) {
-	for started := time.Now(); backoff.Sleep(ctx, backoff.Shared.Jitter(r.cfg.PurgeEvery)); {
+	started := time.Now()
+	for backoff.Sleep(ctx, backoff.Shared.Jitter(r.cfg.PurgeEvery)) {
 		r.purgeOnce(ctx, started)
 	}
 }
@@ -32,27 +33,40 @@ func (r *Relay) purgeOnce(ctx context.Context, started time.Time) {
 		return
 	}
 	began := time.Now()
-	// Use small batches, and stop before another relay may start the next purge.
-	purge := func(op string, size *batchsize.Size, age time.Duration, batch func(context.Context, dialect.DB, time.Duration, int) (int, error)) (total int) {
-		for more := true; more; more = more && time.Since(began) < r.cfg.PurgeEvery/2 {
-			if err := size.Do(ctx, r.store, purgeBatch, func(limit int) error {
-				n, err := batch(ctx, r.db, age, limit)
-				total = total + n
-				more = err == nil && n >= limit
-				return err
-			}); err != nil {
-				r.erred(ctx, op, err)
-			}
-		}
-		return total
-	}
+	until := began.Add(r.cfg.PurgeEvery / 2) // another relay may start the next purge then
 	dropped, age := r.keepPartitions(ctx, retention)
-	e := Purged{Partitions: dropped, Messages: purge("purge", &r.purges, age, r.store.Purge)}
+	e := Purged{Partitions: dropped}
+	e.Messages = r.purgeBatches(ctx, "purge", &r.purges, until, func(limit int) (int, error) {
+		return r.store.Purge(ctx, r.db, age, limit)
+	})
 	if r.cfg.InboxRetention > 0 && time.Since(started) >= inboxGrace {
-		e.Inbox = purge("purge inbox", &r.inboxPurges, r.cfg.InboxRetention, r.store.PurgeInbox)
+		e.Inbox = r.purgeBatches(ctx, "purge inbox", &r.inboxPurges, until, func(limit int) (int, error) {
+			return r.store.PurgeInbox(ctx, r.db, r.cfg.InboxRetention, limit)
+		})
 	}
 	e.Took = time.Since(began)
 	r.observe(e)
+}
+
+// purgeBatches calls batch until it fails, nothing is left or the time is up. It returns the number of deleted rows.
+func (r *Relay) purgeBatches(ctx context.Context, op string, size *batchsize.Size, until time.Time, batch func(limit int) (int, error)) int {
+	total := 0
+	for {
+		var more bool
+		err := size.Do(ctx, r.store, purgeBatch, func(limit int) error {
+			n, err := batch(limit)
+			total += n
+			more = n >= limit
+			return err
+		})
+		if err != nil {
+			r.erred(ctx, op, err)
+			return total
+		}
+		if !more || !time.Now().Before(until) {
+			return total
+		}
+	}
 }
 
 // These match the defaults of package inbox.

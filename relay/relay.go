@@ -60,16 +60,16 @@ type Relay struct {
 	lastDue                       atomic.Int64 // when the last message parked without a counted attempt is due, as time since created
 
 	// Only the driver uses these, apart from their atomic fields. They last from one Drain to the next.
-	dice     backoff.Dice
-	lanes    []lane
-	floors   *floors.Floors
-	classes  *class.Set
-	gates    *gate.Set
-	controls controls
-	shelves  shelves
-	single   bool // no other relay is listed; see driver.alone
-	rosterAt time.Time
-	notes    notes
+	dice         backoff.Dice
+	lanes        []lane
+	floors       *floors.Floors
+	classes      *class.Set
+	gates        *gate.Set
+	controls     controls
+	shelves      shelves
+	confirmation confirmation
+	peers        peers
+	notes        notes
 }
 
 // New returns a relay. It checks cfg and does no I/O.
@@ -100,7 +100,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	}
 	r.dice = r.newDice("driver")
 	r.sweeper, _ = dialect.As[dialect.Sweeper](r.store)
-	r.roster, r.single = dialect.As[dialect.Roster](r.store)
+	r.roster, r.peers.none = dialect.As[dialect.Roster](r.store)
 	r.controller, _ = dialect.As[dialect.Controller](r.store)
 	r.rounder, _ = r.store.(dialect.Rounder)
 	if p, ok := p.(Orderer); ok {
@@ -246,6 +246,12 @@ func (r *Relay) erred(ctx context.Context, op string, err error) {
 	if op != "horizon" || !errors.Is(err, context.DeadlineExceeded) { // keep the floors after a slow horizon query: that is when they help most
 		r.suspectFailover(ctx, err)
 	}
+}
+
+// isLasting reports whether a retry is unlikely to fix err, as with a missing table or grant.
+func (r *Relay) isLasting(err error) bool {
+	kind := r.classify(err)
+	return kind == dialect.Missing || kind == dialect.Other
 }
 
 // suspectFailover tells the driver that the server may have changed, unless err shows that the same

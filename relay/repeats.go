@@ -14,7 +14,7 @@ type lineKind struct {
 	message, detail string
 }
 
-// Values of lineKind.detail, for failures during a database outage and for the end of a pause.
+// Values of lineKind.detail, for failures during a database outage and for a breaker that closes.
 const inOutage, recovery = "outage", "recovery"
 
 // repeats condenses the lines of each kind to one a minute.

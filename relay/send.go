@@ -1,32 +1,27 @@
 package relay
 
 import (
-	"errors"
-	"slices"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// call is a call of the publisher that is under way.
-type call struct {
-	class.Call
-	items []*window.Item
-}
+// This file decides which messages get the next call of the publisher.
+//
+// A lane's window has the messages that were read. Only the oldest of each key stands in a queue, so the others wait
+// for its outcome. A class is a topic, or a handler's type. Its new messages and its retries are two flows, and each
+// queue belongs to one flow. A message in a queue waits while:
+//
+//   - all of the relay's calls are in use, or a suspect of a crash is tried alone (startCalls);
+//   - a circuit breaker, an operator's rule or its lane's handover stops it (mayTry);
+//   - its lane or its flow has all the calls that it may have (laneHasRoom, flowHasRoom);
+//   - its handler's batch is not full yet (awaitsBatch); or
+//   - another flow or lane comes first (nextQueue).
 
-// send starts publish calls until the limit is reached. It then moves aside what must not stay in the windows.
+// send starts publish calls. It then parks, shelves or expires the messages that must not wait in a window.
 func (d *driver) send() {
-	for free := !d.sendSuspect(); free && d.relay.classes.Free() > 0; {
-		h, q := d.nextQueue()
-		if q == nil {
-			break
-		}
-		if items := d.unexpired(h, d.pick(h, q)); len(items) > 0 {
-			d.publishCall(h, q, items)
-		}
-	}
+	d.startCalls()
 	for _, h := range d.holds {
 		waiting := h.window.Waiting
 		for i := 0; i < len(h.window.Queues()); i++ { // an outcome may add a queue
@@ -34,25 +29,44 @@ func (d *driver) send() {
 		}
 		h.prune()
 		if h.window.Waiting < waiting {
-			d.wake = d.now // step again, since another message is now first in its queue or key
+			d.stepAgain() // another message is now first in its queue or key
 		}
 	}
 }
 
-// nextQueue returns the queue that gets the next call, or nil. Flows take turns, and so do a flow's lanes. A lane
-// that is being handed over gets only the calls that no other lane of the flow can use.
+// startCalls starts calls until all are in use, or no message may go.
+func (d *driver) startCalls() {
+	othersWait := d.sendSuspect()
+	if othersWait {
+		return
+	}
+	for d.relay.classes.Free() > 0 {
+		h, q := d.nextQueue()
+		if q == nil {
+			return
+		}
+		items := d.take(h, q)
+		items = d.dropExpired(h, items)
+		if len(items) > 0 {
+			d.startCall(h, q, items)
+		}
+	}
+}
+
+// nextQueue returns the queue that gets the next call, or nil. Lanes and their queues take turns, the least recently served first.
 func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 	for _, h := range d.holds {
 		if h.window.Waiting == 0 || !d.laneHasRoom(h) {
 			continue
 		}
 		for _, q := range h.window.Queues() {
-			if q.Kind > window.Retry || !d.admits(h, q) || !d.flowHasRoom(h, q) || d.gathers(h, q) {
+			if !d.mayStart(h, q) {
 				continue
 			}
-			if q.Flow.First() {
+			if q.Flow.First() { // it has no call, and has had no more time than other flows
 				return h, q
 			}
+			// A lane that has had its turn gets only the calls that no other lane of the flow can use.
 			if next == nil || q.Flow == next.Flow && d.overtime(h) < d.overtime(lane) {
 				lane = h
 				next = q
@@ -62,127 +76,147 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 	return lane, next
 }
 
-// admits reports whether the first message of a queue may be tried now, if there is a call for it. No
-// watched message starts beside a suspect, since it may be the one that ends the process.
-func (d *driver) admits(h *hold, q *window.Queue) bool {
-	return q.Len() > 0 && d.wait(q.Front()) <= 0 && q.Gate.Allows(q.Front().Parked()) > 0 &&
-		(d.suspects.call == nil || !q.Front().Watched) && d.mayCall(h, q.Flow.Class)
+// mayStart reports whether a queue may have an ordinary call now.
+func (d *driver) mayStart(h *hold, q *window.Queue) bool {
+	if q.Kind == window.Suspect || q.Kind == window.Unsent { // it is tried alone, or not at all
+		return false
+	}
+	return d.mayTry(h, q) && d.flowHasRoom(h, q) && !d.awaitsBatch(h, q)
 }
 
-// wait returns how long a pause keeps a message from being tried. Only the broker can pause a new message.
-func (d *driver) wait(it *window.Item) time.Duration {
+// mayTry reports whether the first message of a queue may be tried now, if there is a call for it.
+func (d *driver) mayTry(h *hold, q *window.Queue) bool {
+	if q.Len() == 0 {
+		return false
+	}
+	it := q.Front()
+	switch {
+	case d.breakerWait(it) > 0:
+		return false
+	case q.Gate.Allows(it.Parked()) <= 0: // an operator has paused it, or its rate limit has no token
+		return false
+	case it.Watched && d.suspects.call != nil: // if it ended the process, the suspect would get the blame
+		return false
+	case h.closed(): // the lane is about to be released
+		return false
+	default: // after its turn, a lane lets its calls end, so that another relay can take it
+		return d.turnAllowsCall(h, q.Flow.Class)
+	}
+}
+
+// breakerWait returns how long its class's circuit breaker keeps a message from being tried. A new
+// message waits only for a delay that the broker has asked for.
+func (d *driver) breakerWait(it *window.Item) time.Duration {
 	if it.Parked() {
 		return it.Flow.Class.SweepOrWait(d.now, it.Due)
 	}
 	return it.Flow.Class.Asked(d.now)
 }
 
-// laneHasRoom reports whether a lane may have another call. That is limited only if the publisher keeps order: it
-// may queue a lane's calls, so another one helps only when the last is slow.
+// laneHasRoom reports whether a lane may have another call.
 func (d *driver) laneHasRoom(h *hold) bool {
 	n := len(h.calls)
-	return !d.relay.ordered || n == 0 || n < d.relay.concurrency && d.reachedOrWake(h.calls[n-1].Began.Add(callWait))
+	if !d.relay.ordered || n == 0 {
+		return true
+	}
+	// A publisher that keeps order may queue a lane's calls, so another one helps only when the last is slow.
+	last := h.calls[n-1]
+	return n < d.relay.concurrency && d.reachedOrWake(last.Began.Add(callWait))
 }
 
-// flowHasRoom reports whether a queue's flow may have another call. It must leave calls, and room in the window, to other flows.
+// flowHasRoom reports whether a queue's flow may have another call.
 func (d *driver) flowHasRoom(h *hold, q *window.Queue) bool {
 	f := q.Flow
-	switch at, ok := f.NextCall(); {
-	case !ok, !d.reachedOrWake(at), q.Kind == window.Retry && f.Class.IsProbe(q.Front().Due) && !f.Idle():
+	at, ok := f.NextCall()
+	isProbe := q.Kind == window.Retry && f.Class.IsProbe(q.Front().Due)
+	switch {
+	case !ok: // its handler is at its Concurrency, or its calls time out and too many hang already
 		return false
-	case !d.relay.ordered:
-		return !f.Yields() || !f.Greedy() && 2*len(h.calls) < d.relay.batch.Rows
+	case !d.reachedOrWake(at): // failures have lowered its limit, and calls beyond that are spaced out
+		return false
+	case isProbe && !f.Idle(): // an open breaker lets one retry through at a time
+		return false
+	case d.relay.ordered: // the lane has few calls, and flows that time out must not take them all
+		return !f.Hung() || h.hangingCalls() < class.MostHanging(d.relay.concurrency)
+	case f.Yields(): // it has a call, so it must leave some calls, and half the window, to other flows
+		return !f.Greedy() && 2*len(h.calls) < d.relay.batch.Rows
+	default:
+		return true
 	}
-	hanging := 0
+}
+
+// hangingCalls counts the lane's calls that are likely to time out.
+func (h *hold) hangingCalls() int {
+	n := 0
 	for _, c := range h.calls {
 		if c.Hanging {
-			hanging++
+			n++
 		}
 	}
-	return !f.Hung() || hanging < class.MostHanging(d.relay.concurrency)
+	return n
 }
 
-// pick takes the messages for a queue's next call. If the publisher keeps order, it adds later messages of the
-// same keys, and messages of other classes. It mixes only flows that have not just failed.
-func (d *driver) pick(h *hold, q *window.Queue) []*window.Item {
-	allowed := q.Gate.Allows(q.Front().Parked())
-	r := d.relay
-	n := min(d.cfg.PublishSize, allowed)
+// awaitsBatch reports whether a queue waits for more messages, to fill its handler's batch.
+func (d *driver) awaitsBatch(h *hold, q *window.Queue) bool {
+	rules := q.Flow.Class.Rules
+	it := q.Front()
 	switch {
-	case q.Flow.Class.Rules != nil:
-		return d.pickBatch(&h.window, q, min(q.Flow.Class.Rules.Batch, allowed))
-	case q.Flow.Single(), r.serial != nil && r.serial.OneByOne(q.Topic):
-		return q.Take(1)
-	case !r.ordered: // spread the messages over the free calls
-		calls := min(max(r.concurrency-len(h.calls), (r.concurrency+7)/8), q.Flow.Limit())
-		return q.Take(min((q.Len()-1)/calls+1, n))
+	case rules == nil || rules.Batch <= 1:
+		return false
+	case q.Kind != window.Ready, it.Part != 0: // a retry, or half of a failed batch, has waited before
+		return false
+	case h.reader.ready.hasBacklog(), d.cfg.UntilEmpty: // the window has no room for more, or no more will come
+		return false
+	case h.window.Has(rules.Batch, q.Flow):
+		return false
+	default:
+		left := rules.Wait - max(0, it.Row.Age)
+		return !d.reachedOrWake(it.Read.Add(left))
 	}
+}
+
+// take takes the messages for a queue's next call out of their queues.
+func (d *driver) take(h *hold, q *window.Queue) []*window.Item {
+	r := d.relay
+	allowed := q.Gate.Allows(q.Front().Parked())
+	most := min(d.cfg.PublishSize, allowed)
+	switch {
+	case q.Flow.Class.IsHandler():
+		return d.takeBatch(&h.window, q, min(q.Flow.Class.Rules.Batch, allowed))
+	case q.Flow.Single(): // it is likely to fail or hang, and must not take others with it
+		return q.Take(1)
+	case r.serial != nil && r.serial.OneByOne(q.Topic):
+		return q.Take(1)
+	case r.ordered:
+		return d.takeOrdered(&h.window, q, most)
+	default: // spread the messages over the free calls
+		free := max(r.concurrency-len(h.calls), (r.concurrency+7)/8)
+		calls := min(free, q.Flow.Limit())
+		each := (q.Len()-1)/calls + 1
+		return q.Take(min(each, most))
+	}
+}
+
+// takeOrdered fills a call of a publisher that keeps order. It adds later messages of the same keys, and messages of other classes.
+func (d *driver) takeOrdered(w *window.Window, q *window.Queue, most int) []*window.Item {
 	fits := func(it *window.Item) bool {
 		f := it.Flow
-		return it.Kind == q.Kind && it.Gate == q.Gate && !d.expired(it) && f.Class.Rules == nil &&
-			(f == q.Flow || !q.Flow.Failed() && !f.Failed() && !f.Class.BreakerOpen(d.now))
+		switch {
+		case it.Kind != q.Kind, it.Gate != q.Gate:
+			return false
+		case d.expired(it), f.Class.IsHandler():
+			return false
+		case f == q.Flow:
+			return true
+		default: // only healthy flows share a call
+			return !q.Flow.Failed() && !f.Failed() && !f.Class.BreakerOpen(d.now)
+		}
 	}
-	items := q.Take(n)
-	for _, other := range h.window.Queues() {
+	items := q.Take(most)
+	for _, other := range w.Queues() {
 		if other.Len() > 0 && fits(other.Front()) {
-			items = append(items, other.Take(n-len(items))...)
+			items = append(items, other.Take(most-len(items))...)
 		}
 	}
-	return window.Follow(items, n, fits)
-}
-
-// publishCall starts a call of the publisher in the background, and moves its lane and queue to the end of the line.
-func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *call {
-	r := d.relay
-	c := &call{q.Flow.Begin(d.now), items}
-	h.calls = append(h.calls, c)
-	h.turn.called = true
-	h.window.Served(q)
-	h.unshelver.untried = h.unshelver.untried && q.Kind == window.Ready
-	q.Gate.Spend(len(items))
-	if q.Gate.MaxAge() > 0 {
-		for _, it := range items {
-			it.Deadline = deadline(it)
-		}
-	}
-	d.holds = append(slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h }), h)
-	if q.Kind == window.Retry && q.Len() == 0 {
-		delete(h.lane.hidden, q.TopicType) // the next read may bring more
-		h.due.wanted = true
-	}
-	marks := d.marks(items)
-	isHandler := q.Flow.Class.Rules != nil
-	rules := d.cfg.rules(q.Flow.Class)
-	about := handling.Call{Batch: len(items) > 1, Brief: d.cfg.UntilEmpty, Paused: r.gates.Pauses(), Trail: h.trail}
-	done := r.paceEntry(&rules, q.Gate, len(items))
-	d.start(func() func() {
-		defer done()
-		messages := make([]Message, len(items))
-		for i, it := range items {
-			messages[i] = message(h.lease, it)
-			messages[i].Source = r.cfg.Source
-			messages[i].Prefix = r.cfg.Prefix
-		}
-		note := r.checkHashes(items, messages)
-		if !r.storeMarks(h.publishing, h.lease, marks) {
-			return func() { d.finishCall(h, c, all(len(items), errStopped)) }
-		}
-		began := time.Now()
-		var errs []error
-		if isHandler {
-			errs = d.handle(h.publishing, h.lease, rules, about, messages)
-		} else {
-			errs = r.call(h.publishing, rules.Timeout, errPublishTimeout, messages)
-		}
-		if !errors.Is(errs[0], errRecalled) {
-			r.observe(Attempted{Lane: h.lease.Lane, Messages: messages, Errors: errs, Waited: began.Sub(items[0].Read), Took: time.Since(began)})
-		}
-		return func() {
-			if note != nil && !d.now.Before(r.notes.next) {
-				r.notes.waiting = note
-			}
-			d.finishCall(h, c, errs)
-		}
-	})
-	return c
+	return window.Follow(items, most, fits)
 }

@@ -24,18 +24,16 @@ func (d *driver) settle() {
 		if h.window.Outcomes == 0 || h.settling {
 			continue
 		}
-		if h.outcome.IsZero() {
-			h.outcome = d.now
+		if h.outcomeAt.IsZero() {
+			h.outcomeAt = d.now
 		}
-		finished := h.window.Waiting == 0
-		backlog := h.ready.more || h.due.more
 		switch {
-		case h.lost, d.suspects.call != nil, finished && (backlog || h.closed || d.ending || d.outOfBudget || h.urgent),
-			d.outOfBudget && d.reachedOrWake(h.outcome.Add(callWait)), backlog && d.reachedOrWake(h.outcome.Add(every)):
-			d.settleLane(h, h.collect())
-		case !backlog:
+		case d.mustSettleNow(h):
+			items := h.beginSettle()
+			d.settleLane(h, items)
+		case !h.reader.hasBacklog():
 			round = append(round, h)
-			due = due || finished || d.reachedOrWake(h.outcome.Add(every))
+			due = due || h.window.Waiting == 0 || d.reachedOrWake(h.outcomeAt.Add(every))
 		}
 	}
 	if due && d.reachedOrWake(d.settleAt) {
@@ -44,9 +42,28 @@ func (d *driver) settle() {
 	}
 }
 
-func (h *hold) collect() []*window.Item {
+// mustSettleNow reports whether a lane's outcomes cannot wait for a round.
+func (d *driver) mustSettleNow(h *hold) bool {
+	if h.lost() || d.suspects.call != nil { // a suspect may end the process
+		return true
+	}
+	backlog := h.reader.hasBacklog()
+	readWaits := backlog || d.outOfBudget || h.reader.urgent
+	releaseWaits := h.closed() || d.ending
+	if h.window.Waiting == 0 && (readWaits || releaseWaits) {
+		return true
+	}
+	// Some calls have not ended. Wait a little for them, so that one settle serves all.
+	if d.outOfBudget && d.reachedOrWake(h.outcomeAt.Add(callWait)) {
+		return true
+	}
+	return backlog && d.reachedOrWake(h.outcomeAt.Add(d.cfg.settleEvery()))
+}
+
+// beginSettle returns the items to settle.
+func (h *hold) beginSettle() []*window.Item {
 	h.settling = true
-	h.outcome = time.Time{}
+	h.outcomeAt = time.Time{}
 	return h.window.Collect()
 }
 
@@ -58,18 +75,19 @@ func (d *driver) settleRound(holds []*hold) {
 	var lanes []dialect.Delivered
 	var trails []*trail.Trail
 	shared := make(map[*hold][]*window.Item)
-	holds = slices.DeleteFunc(holds, func(h *hold) bool {
-		items := h.collect()
+	var round []*hold
+	for _, h := range holds {
+		items := h.beginSettle()
 		rows := settlement(items, false).Published
 		if r.rounder == nil || len(rows) < len(items) {
 			d.settleLane(h, items)
-			return true
+			continue
 		}
+		round = append(round, h)
 		lanes = append(lanes, dialect.Delivered{Lease: h.lease, Rows: rows})
 		shared[h] = items
 		trails = append(trails, h.trail)
-		return false
-	})
+	}
 	if len(lanes) == 0 {
 		return
 	}
@@ -83,13 +101,13 @@ func (d *driver) settleRound(holds []*hold) {
 			r.settleFailed(d.work, lanes[0].Lane, 1, err)
 		}
 		return func() {
-			for _, h := range holds {
+			for _, h := range round {
 				if err != nil || !slices.Contains(settled, h.lease.Lane) {
 					d.settleLane(h, shared[h])
 					continue
 				}
 				r.announceSettled(h.lease, shared[h], d.now.Sub(began))
-				d.settled(h, shared[h], &settler{stored: shared[h], renewed: began})
+				d.finishSettle(h, shared[h], &settler{stored: shared[h], renewed: began})
 			}
 		}
 	})
@@ -108,14 +126,14 @@ func (d *driver) settleLane(h *hold, items []*window.Item) {
 		if !s.renewed.IsZero() {
 			d.relay.announceSettled(h.lease, s.stored, time.Since(s.began))
 		}
-		return func() { d.settled(h, items, s) }
+		return func() { d.finishSettle(h, items, s) }
 	})
 }
 
-// settled takes the items of a finished settle out of the window.
-func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
+// finishSettle takes the items of a finished settle out of the window.
+func (d *driver) finishSettle(h *hold, items []*window.Item, s *settler) {
 	h.settling = false
-	h.published = h.published + accepted(s.stored)
+	h.published += accepted(s.stored)
 	h.lane.archiveFailed = s.archiveFailed
 	if s.err != nil {
 		h.unsettled += accepted(items) - accepted(s.stored)
@@ -123,35 +141,42 @@ func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 	} else if !s.renewed.IsZero() {
 		d.noteRenewal(h, s.renewed)
 	}
-	r := d.relay
-	pins := &h.lane.pins
 	for _, it := range s.stored {
-		pins.remove(&it.Row)
-		if _, postponed := later(it.Err); it.Outcome == window.Failed && !it.Counted && !postponed { // the database counts its delay from the settle
-			r.lastDue.Store(max(r.lastDue.Load(), int64(d.now.Sub(r.created)+it.Delay+time.Millisecond)))
-		}
-		if untried(it.Err) && it.Delay == 0 { // it is still owed its first try
-			it.Flow.Class.Sweep(d.now)
-			delete(h.lane.hidden, it.TopicType())
-			h.due.wanted = true
-		}
-		if it.Outcome == window.Shelved {
-			d.noteShelf(h.lane, it.Shelf)
-			continue
-		}
-		h.due.wanted = h.due.wanted || it.Parked() && it.Row.KeyHash.Valid && it.Outcome != window.Failed // the key's next held message may be due now
+		d.noteStored(h, it)
 	}
 	for _, unit := range s.refused {
-		h.trickle = false
-		if pins.add(d.now, unit) {
-			r.observe(Pinned{Message: message(h.lease, unit[0]), Published: unit[0].Outcome == window.Accepted, Err: s.refusal})
+		h.reader.pinned()
+		isNew := h.lane.pins.add(d.now, unit)
+		if isNew {
+			d.relay.observe(Pinned{Message: message(h.lease, unit[0]), Published: unit[0].Outcome == window.Accepted, Err: s.refusal})
 		}
 	}
 	d.clearSuspect(items)
 	h.window.Settled()
-	h.ready.wanted = h.ready.wanted || h.passing
-	if h.window.Load.Rows == 0 && !h.lost && pins.none() {
-		r.floors.Rise(h.mark, h.lease.Lane, h.last)
+	h.reader.keysFreed()
+	if h.window.Load.Rows == 0 && !h.lost() && h.lane.pins.none() {
+		d.relay.floors.Rise(h.reader.mark, h.lease.Lane, h.reader.lastSeq)
+	}
+}
+
+// noteStored records the work that follows from a stored outcome.
+func (d *driver) noteStored(h *hold, it *window.Item) {
+	r := d.relay
+	h.lane.pins.remove(&it.Row)
+	_, postponed := later(it.Err)
+	if it.Outcome == window.Failed && !it.Counted && !postponed {
+		due := d.now.Sub(r.created) + it.Delay + time.Millisecond // the database counts the delay from the settle
+		r.lastDue.Store(max(r.lastDue.Load(), int64(due)))
+	}
+	if untried(it.Err) && it.Delay == 0 { // it is still owed its first try
+		it.Flow.Class.Sweep(d.now)
+		h.unhide(it.TopicType())
+	}
+	switch {
+	case it.Outcome == window.Shelved:
+		d.noteShelf(h.lane, it.Shelf)
+	case it.Parked() && it.Row.KeyHash.Valid && it.Outcome != window.Failed:
+		h.reader.due.signal() // the key's next held message may be due now
 	}
 }
 

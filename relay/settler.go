@@ -86,39 +86,52 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 	what := settlement(items, r.cfg.Retention != NoRetention)
 	for try := 1; ctx.Err() == nil && !what.Empty(); try++ {
 		err := s.once(ctx, what, r.cfg.settleTimeout(try))
-		s.archiveFailed = s.archiveFailed && err != nil
+		if err == nil {
+			s.archiveFailed = false
+			return nil
+		}
 		if !s.archiveFailed { // if the done table failed last time, it is a likelier cause than the size
 			err = r.shrink(ctx, len(items), err)
 		}
-		if err == nil || errors.Is(err, errLeaseLost) || errors.Is(err, errTooLarge) {
+		if errors.Is(err, errLeaseLost) || errors.Is(err, errTooLarge) {
 			return err
 		}
 		r.settleFailed(ctx, s.lease.Lane, try, err)
-		// If only the write to the done table fails, settle without it. A Transient error, such as a full
-		// disk, is first retried for the length of a lease.
-		class := r.classify(err)
-		over := batchsize.OverLimit(ctx, r.store, err)
-		late := time.Since(s.began) > r.cfg.Lease || over && (s.archiveFailed || slices.Contains(s.pinned, items[0]))
-		if what.Archive && ctx.Err() == nil && (class == dialect.Other || class == dialect.Missing || class == dialect.Transient && late) {
-			bare := what
-			archiveErr := err
-			bare.Archive = false
-			err = s.once(ctx, bare, r.cfg.Lease)
+
+		// A Transient error, such as a full disk, is retried for the length of a lease. The server's
+		// limit is not, if an earlier settle has met the same obstacle.
+		overLimit := batchsize.OverLimit(ctx, r.store, err)
+		metBefore := s.archiveFailed || slices.Contains(s.pinned, items[0])
+		triedEnough := time.Since(s.began) > r.cfg.Lease || overLimit && metBefore
+		lasting := r.isLasting(err) || r.classify(err) == dialect.Transient && triedEnough
+		if what.Archive && lasting && ctx.Err() == nil {
+			err = s.withoutArchive(ctx, what, err)
 			if err == nil {
-				s.archiveFailed = true
-				if over {
+				if overLimit {
 					r.size.Reset() // the timeouts came from a lock on the done table, not from the size
 				}
-				r.observe(ArchiveFailed{Lane: s.lease.Lane, Messages: len(what.Published) + len(what.PublishedParked), Err: archiveErr})
 				return nil
 			}
 		}
-		if errors.Is(err, errLeaseLost) || errors.Is(err, dialect.ErrConstraint) || late && batchsize.OverLimit(ctx, r.store, err) {
+		refused := errors.Is(err, dialect.ErrConstraint) || triedEnough && batchsize.OverLimit(ctx, r.store, err)
+		if refused || errors.Is(err, errLeaseLost) {
 			return r.shrink(ctx, len(items), err)
 		}
-		backoff.Sleep(ctx, r.newDice(fmt.Sprint(s.lease, try)).Retry(try, 10*time.Millisecond, maxBackoff))
+		roll := r.newDice(fmt.Sprint(s.lease, try))
+		backoff.Sleep(ctx, roll.Retry(try, 10*time.Millisecond, maxBackoff))
 	}
 	return context.Cause(ctx)
+}
+
+// withoutArchive settles without the copy to the done table, in case only that write has failed with cause.
+func (s *settler) withoutArchive(ctx context.Context, what dialect.Settlement, cause error) error {
+	what.Archive = false
+	if err := s.once(ctx, what, s.relay.cfg.Lease); err != nil {
+		return err
+	}
+	s.archiveFailed = true
+	s.relay.observe(ArchiveFailed{Lane: s.lease.Lane, Messages: len(what.Published) + len(what.PublishedParked), Err: cause})
+	return nil
 }
 
 func (s *settler) once(ctx context.Context, what dialect.Settlement, timeout time.Duration) error {

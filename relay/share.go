@@ -1,107 +1,228 @@
 package relay
 
 import (
-	"context"
-	"slices"
 	"time"
 
-	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 )
 
-// This file hands lanes over. There is one rule: a lane whose messages have waited here for a turn is released
-// as soon as its calls have ended. They may wait behind a backlog, or because this relay cannot publish them.
-// Meanwhile the lane yields its calls to other lanes, unless one of them is slow: its other keys never wait for that.
+// This file shares the lanes among relays. There is one rule: a lane whose messages have waited here for a turn
+// (Config.Turn) is released as soon as its calls have ended. They may wait behind a backlog, or because this relay cannot
+// publish their class, which is a topic or a handler's type. Meanwhile the lane yields its calls to other lanes, unless
+// one of its calls is slow: its other keys never wait for that.
+//
+// A free lane with messages waits for a claim while:
+//
+//   - every worker has a lane with a backlog, or the whole outbox is paused (claimOffers);
+//   - it backs off, or all of the relay's calls hang (mayClaim); or
+//   - another relay would serve it better (leavesToOthers).
 
 // turn is the state of a hold's turn.
 type turn struct {
-	behind   time.Time     // when its backlog began, or zero
-	trouble  *class.Class  // the class that this relay last could not publish in the lane
-	troubled time.Time     // when that began
-	lasts    time.Time     // until when the lane is known to have a message of a failing class
-	called   bool          // a call has begun, so the turn counts
-	took     time.Duration // the duration of the last call that succeeded
+	behindSince time.Time     // when its backlog began, or zero
+	called      bool          // a call has begun, so the turn counts
+	took        time.Duration // the duration of the last call that succeeded
+
+	failing      *class.Class // the class that this relay last could not publish in the lane
+	failingSince time.Time    // when that began
+	failingUntil time.Time    // until when the lane is known to have a message of a failing class
+}
+
+func (t *turn) begin(now time.Time) { t.behindSince = now }
+
+func (t *turn) end() { t.behindSince = time.Time{} }
+
+// behind reports whether the lane has a backlog. A new hold counts as having one until a read shows otherwise.
+func (t *turn) behind() bool { return !t.behindSince.IsZero() }
+
+// claimOffers claims the lanes that the last poll found, as long as fewer than Config.Workers held lanes have a backlog.
+func (d *driver) claimOffers() {
+	workers := 0
+	for _, h := range d.holds {
+		// A lane that is kept beyond its turn only waits for its calls, so it does not count as a worker.
+		if h.turn.behind() && !d.behindForTurn(h) {
+			workers++
+		}
+	}
+	paused := d.relay.controls.allPaused.Load()
+	left := d.polls.offers[:0]
+	for _, c := range d.polls.offers {
+		if workers >= d.cfg.Workers || paused || !d.mayClaim(&d.relay.lanes[c.Lane]) {
+			left = append(left, c)
+			continue
+		}
+		workers++
+		d.claim(c)
+	}
+	d.polls.offers = left
+}
+
+// mayClaim reports whether to claim a free lane.
+func (d *driver) mayClaim(l *lane) bool {
+	if !d.reachedOrWake(l.backoffUntil) { // its last claim or read failed, or led to nothing
+		return false
+	}
+	allCallsHang := d.relay.classes.Free() == 0 && d.answered.Before(l.freeSince)
+	if allCallsHang {
+		return false
+	}
+	return !d.leavesToOthers(l) || d.alone()
+}
+
+// leavesToOthers reports whether other relays get the first chance at a free lane. They
+// do for a while if this relay has just failed in the lane, or uses most of its calls.
+func (d *driver) leavesToOthers(l *lane) bool {
+	if !d.reachedOrWake(l.yieldUntil) {
+		return true
+	}
+	return d.relay.classes.Busy() && !d.reachedOrWake(l.freeSince.Add(d.cfg.yieldTime()))
 }
 
 // handOver closes the lanes that have had their turn, and releases those that are closed or idle.
 func (d *driver) handOver() {
 	for _, h := range d.holds {
-		if !h.leased {
+		if !h.leased() {
 			continue
 		}
-		if !h.closed && !h.reading && len(h.calls) == 0 && d.turnOver(h) && !d.finishesBatch(h) {
+		if d.shouldClose(h) {
 			h.close()
-			d.wake = d.now
+			d.stepAgain()
 		}
-		unknown := h.unread || h.reading && h.lastRead.IsZero()
-		switch backlog := h.ready.more || h.due.more || h.unshelver.more || h.window.Waiting > 0 && (d.ending || d.relay.classes.Busy()); {
-		case !backlog && !unknown:
-			h.turn.behind = time.Time{}
-		case h.turn.behind.IsZero():
-			h.turn.behind = d.now
+		d.timeBacklog(h)
+		if d.shouldRelease(h) {
+			d.delayNextClaim(h)
+			d.release(h)
 		}
-		if h.busy() || !h.closed && !d.ending && !d.cfg.UntilEmpty && !d.reachedOrWake(h.active.Add(d.cfg.keepIdle())) {
-			continue
-		}
-		switch {
-		case d.inTrouble(h) && !d.alone():
-			h.lane.yielded = d.yieldEnd(h)
-		case h.lastRead.IsZero() && h.active.IsZero() && !d.now.Before(h.lane.backoffUntil):
-			// The poll saw work that cannot be done yet, such as a scheduled message that
-			// waits for an open transaction.
-			d.backOff(h, d.cfg.PollMax)
-		}
-		d.release(h)
 	}
 }
 
-func (d *driver) turnOver(h *hold) bool { return d.behindForTurn(h) || d.failedForTurn(h) }
-
-// behindForTurn reports whether the lane has had a backlog for a turn. A lane with messages gets at least one call.
-func (d *driver) behindForTurn(h *hold) bool {
-	t := &h.turn
-	return !t.behind.IsZero() && !h.lastRead.IsZero() && (t.called || h.window.Waiting == 0) && d.reachedOrWake(t.behind.Add(d.cfg.Turn))
+// shouldClose reports whether a lane has had its turn, and has no read or call to wait for.
+func (d *driver) shouldClose(h *hold) bool {
+	if h.closed() || h.reader.running() || len(h.calls) > 0 {
+		return false
+	}
+	return d.turnOver(h) && !d.finishesBatch(h)
 }
 
-// noteTrouble records that the lane has a message of the class for at least the time wait, in case this relay cannot publish that class.
-func (d *driver) noteTrouble(h *hold, c *class.Class, wait time.Duration) {
-	if !c.Failing(d.now) {
-		return
+// timeBacklog begins a turn when a lane falls behind, and ends it when the lane catches up.
+func (d *driver) timeBacklog(h *hold) {
+	inTables := h.reader.hasBacklog() || h.unshelver.stock == stockBacklog
+	inWindow := h.window.Waiting > 0 && (d.ending || d.relay.classes.Busy())
+	unknown := h.reader.state == readFirst || h.reader.running() && !h.reader.hadRows()
+	switch {
+	case !inTables && !inWindow && !unknown:
+		h.turn.end()
+	case !h.turn.behind():
+		h.turn.begin(d.now)
 	}
-	if !d.inTrouble(h) {
-		h.turn.trouble = c
-		h.turn.troubled = d.now
+}
+
+// shouldRelease reports whether to release a lane now.
+func (d *driver) shouldRelease(h *hold) bool {
+	switch {
+	case h.busy(): // a query is under way, or messages are not settled yet
+		return false
+	case h.closed(), d.ending, d.cfg.UntilEmpty:
+		return true
+	default: // keep an emptied lane for a moment, which saves its next message a claim
+		return d.reachedOrWake(h.active.Add(d.cfg.keepIdle()))
 	}
-	end := d.now.Add(wait)
-	if end.After(h.turn.lasts) {
-		h.turn.lasts = end
+}
+
+// delayNextClaim keeps the relay from claiming a lane right after its release, if that would not help.
+func (d *driver) delayNextClaim(h *hold) {
+	didNothing := !h.reader.hadRows() && h.active.IsZero()
+	switch {
+	case d.failsIn(h) && !d.alone():
+		h.lane.yieldUntil = d.yieldEnd(h)
+	case didNothing && !h.lane.inBackoff(d.now):
+		// The poll saw work that cannot be done yet, such as a scheduled message that
+		// waits for an open transaction.
+		d.backOff(h.lane, d.cfg.PollMax)
 	}
 }
 
 // yieldEnd returns until when to leave a failing lane to other relays: long enough for a busy one to take it. A class
 // counts as failing even after its last message has died, so the time since then is deducted.
 func (d *driver) yieldEnd(h *hold) time.Time {
-	gone := max(0, d.now.Sub(h.turn.lasts)-d.cfg.keepIdle()) // a waiting message is noted only once per poll
+	gone := max(0, d.now.Sub(h.turn.failingUntil)-d.cfg.keepIdle()) // a waiting message is noted only once per poll
 	return d.now.Add(2*d.cfg.yieldTime() - gone)
 }
 
-func (d *driver) inTrouble(h *hold) bool {
-	return h.turn.trouble != nil && h.turn.trouble.Failing(d.now)
+func (d *driver) turnOver(h *hold) bool { return d.behindForTurn(h) || d.failedForTurn(h) }
+
+// behindForTurn reports whether the lane has had a backlog for a turn.
+func (d *driver) behindForTurn(h *hold) bool {
+	if !h.turn.behind() || !h.reader.hadRows() {
+		return false
+	}
+	if !h.turn.called && h.window.Waiting > 0 {
+		return false // a lane with messages gets at least one call
+	}
+	return d.reachedOrWake(h.turn.behindSince.Add(d.cfg.Turn))
 }
 
-// failedForTurn reports whether a class has failed in the lane for a turn. That turn is at least as long
-// as the rest that follows, so that a lane that fails in every relay still has an owner.
+// failedForTurn reports whether a class has failed in the lane for a turn, and another relay could try it.
 func (d *driver) failedForTurn(h *hold) bool {
-	return d.inTrouble(h) && !d.alone() && d.reachedOrWake(h.turn.troubled.Add(max(d.cfg.Turn, 2*d.cfg.yieldTime())))
+	if !d.failsIn(h) || d.alone() {
+		return false
+	}
+	// The turn is at least as long as the yield that follows, so that a lane that fails in every relay still has an owner.
+	length := max(d.cfg.Turn, 2*d.cfg.yieldTime())
+	return d.reachedOrWake(h.turn.failingSince.Add(length))
+}
+
+// failsIn reports whether the lane has met a class that this relay still cannot publish.
+func (d *driver) failsIn(h *hold) bool {
+	return h.turn.failing != nil && h.turn.failing.Failing(d.now)
+}
+
+// noteIfFailing records that the lane has a message of a failing class, for at least the time wait.
+func (d *driver) noteIfFailing(h *hold, c *class.Class, wait time.Duration) {
+	if !c.Failing(d.now) {
+		return
+	}
+	if !d.failsIn(h) {
+		h.turn.failing = c
+		h.turn.failingSince = d.now
+	}
+	end := d.now.Add(wait)
+	if end.After(h.turn.failingUntil) {
+		h.turn.failingUntil = end
+	}
+}
+
+// turnAllowsCall reports whether the lane's turn allows a call for a class.
+func (d *driver) turnAllowsCall(h *hold, c *class.Class) bool {
+	switch {
+	case d.failedForTurn(h):
+		// The lane goes on only beside a slow call, and only with what works.
+		return d.hasSlowCall(h) && !c.Failing(d.now) && d.relay.classes.Working(d.now)
+	case d.behindForTurn(h):
+		// The lane goes on while its calls delay the handover anyway, or no other relay waits for it.
+		goesOn := !d.ending && (len(h.calls) > 0 || d.alone())
+		return goesOn || d.finishesBatch(h)
+	default:
+		return true
+	}
+}
+
+// finishesBatch reports whether the lane has messages that it read a moment ago. They may go after its turn.
+func (d *driver) finishesBatch(h *hold) bool {
+	return h.window.Waiting > 0 && !d.reachedOrWake(h.reader.lastRows.Add(class.Quick))
 }
 
 // hasSlowCall reports whether one of the lane's calls has taken so long that a handover should not wait for it.
 func (d *driver) hasSlowCall(h *hold) bool {
-	if len(h.calls) == 0 || !d.reachedOrWake(h.calls[0].Began.Add(class.Quick)) {
+	if len(h.calls) == 0 {
 		return false
 	}
-	return d.alone() || d.reachedOrWake(h.calls[0].Began.Add(class.Quick+2*h.turn.took))
+	slowAt := h.calls[0].Began.Add(class.Quick)
+	if !d.reachedOrWake(slowAt) {
+		return false
+	}
+	// If another relay could take the lane, the call must also be much slower than the last.
+	return d.alone() || d.reachedOrWake(slowAt.Add(2*h.turn.took))
 }
 
 // overtime returns how long a lane that yields its calls has had its backlog, or 0 if it does not yield.
@@ -109,57 +230,5 @@ func (d *driver) overtime(h *hold) time.Duration {
 	if !d.behindForTurn(h) || d.hasSlowCall(h) {
 		return 0
 	}
-	return d.now.Sub(h.turn.behind) + time.Duration(h.lease.Lane) // the lane's number breaks a tie
-}
-
-// mayCall reports whether the lane's turn allows a call for a class. After its turn, a lane with a backlog goes
-// on while it has calls, or to finish a quick batch. One that fails goes on only beside a slow call, with what works.
-func (d *driver) mayCall(h *hold, c *class.Class) bool {
-	switch {
-	case h.closed:
-		return false
-	case d.failedForTurn(h):
-		return d.hasSlowCall(h) && !c.Failing(d.now) && d.relay.classes.Working(d.now)
-	case d.behindForTurn(h):
-		return !d.ending && (len(h.calls) > 0 || d.alone()) || d.finishesBatch(h)
-	}
-	return true
-}
-
-// finishesBatch reports whether the lane has messages that it read a moment ago.
-func (d *driver) finishesBatch(h *hold) bool {
-	return h.window.Waiting > 0 && !d.reachedOrWake(h.lastRead.Add(class.Quick))
-}
-
-// mayRead reports whether the lane's turn allows a read.
-func (d *driver) mayRead(h *hold) bool { return !d.turnOver(h) || len(h.calls) > 0 && !d.ending }
-
-// mayClaim reports whether to claim a free lane. A busy relay first leaves it to others for a while. A
-// relay whose calls all hang claims nothing.
-func (d *driver) mayClaim(l *lane) bool {
-	switch classes := d.relay.classes; {
-	case !d.reachedOrWake(l.backoffUntil), classes.Free() == 0 && d.answered.Before(l.freeSince):
-		return false
-	default:
-		return d.reachedOrWake(l.yielded) && (!classes.Busy() || d.reachedOrWake(l.freeSince.Add(d.cfg.yieldTime()))) || d.alone()
-	}
-}
-
-// alone reports whether the list of running relays had no other when it was last read. It does not look for this
-// relay, whose first heartbeat may be under way. If heartbeats are off here, they may be off in other relays too.
-func (d *driver) alone() bool {
-	r := d.relay
-	if r.roster != nil && !d.ending && d.now.After(r.rosterAt) {
-		r.rosterAt = d.now.Add(d.cfg.Turn)
-		d.start(func() func() {
-			ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease)
-			defer cancel()
-			list, err := r.roster.Relays(ctx, r.db)
-			others := slices.ContainsFunc(list, func(e dialect.RelayState) bool { return e.Owner != d.cfg.Owner && !control.IsOldReport(e) })
-			return func() {
-				r.single = err == nil && !others && (d.cfg.Heartbeat != NoHeartbeat || d.cfg.UntilEmpty || d.enough != nil)
-			}
-		})
-	}
-	return r.single
+	return d.now.Sub(h.turn.behindSince) + time.Duration(h.lease.Lane) // the lane's number breaks a tie
 }

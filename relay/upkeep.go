@@ -76,27 +76,30 @@ func (r *Relay) announce(ctx context.Context) {
 		return
 	}
 	roll := r.newDice("announce")
-	for refusals := 0; ; {
+	refusals := 0
+	for {
 		call, cancel := context.WithTimeout(ctx, r.cfg.Lease)
 		err := r.roster.Announce(call, r.db, r.cfg.Owner, 3*r.cfg.Heartbeat)
 		cancel()
-		switch class := r.classify(err); {
+		switch {
 		case err == nil:
 			refusals = 0
-		case ctx.Err() == nil && (class == dialect.Missing || class == dialect.Other):
+		case ctx.Err() == nil && r.isLasting(err):
 			// The schema or the grants are too old for the list, so retry less and less often.
 			refusals++
 			if refusals == 1 {
 				r.observe(Unlisted{Err: err})
 			}
 		}
-		if !backoff.Sleep(ctx, roll.Jitter(backoff.Ceiling(refusals+1, r.cfg.Heartbeat, 30*r.cfg.Heartbeat))) {
+		wait := roll.Jitter(backoff.Ceiling(refusals+1, r.cfg.Heartbeat, 30*r.cfg.Heartbeat))
+		if !backoff.Sleep(ctx, wait) {
 			break
 		}
 	}
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.cfg.Grace, time.Second))
 	defer cancel()
-	r.listed.Store(r.roster.Withdraw(call, r.db, r.cfg.Owner) != nil) // if this fails, the entry expires
+	err := r.roster.Withdraw(call, r.db, r.cfg.Owner) // if this fails, the entry expires
+	r.listed.Store(err != nil)
 }
 
 // recheckEvery is the longest time between two checks of a running relay.
@@ -106,7 +109,9 @@ const recheckEvery = 30 * time.Second
 // errors, such as emptied tables or row security, where polls just find nothing.
 func (r *Relay) recheck(ctx context.Context) {
 	var last error
-	for roll := r.newDice("recheck"); backoff.Sleep(ctx, roll.Jitter(min(r.cfg.PurgeEvery, recheckEvery))); {
+	roll := r.newDice("recheck")
+	every := min(r.cfg.PurgeEvery, recheckEvery)
+	for backoff.Sleep(ctx, roll.Jitter(every)) {
 		call, cancel := context.WithTimeout(ctx, r.cfg.Lease)
 		err := r.outbox.Check(call)
 		cancel()

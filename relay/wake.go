@@ -20,41 +20,43 @@ func (r *Relay) Wake() { r.WakeLanes(nil) }
 // WakeLanes is [Relay.Wake] for new messages in known lanes. The relay reads the lanes that it
 // holds without a poll. It suits [outbox.Outbox.OnWakeLanes]; Run subscribes it to the relay's own outbox.
 func (r *Relay) WakeLanes(lanes []int) {
-	n := &r.wakeUps
-	n.mu.Lock()
-	if len(lanes) == 0 || slices.Min(lanes) < 0 || slices.Max(lanes) >= len(r.lanes) || len(n.lanes) > 4*len(r.lanes) {
-		n.all = true
+	w := &r.wakeUps
+	w.mu.Lock()
+	unknown := len(lanes) == 0 || slices.Min(lanes) < 0 || slices.Max(lanes) >= len(r.lanes)
+	tooMany := len(w.lanes) > 4*len(r.lanes)
+	if unknown || tooMany {
+		w.all = true
 	} else {
-		n.lanes = append(n.lanes, lanes...)
+		w.lanes = append(w.lanes, lanes...)
 	}
-	n.mu.Unlock()
-	n.ring()
+	w.mu.Unlock()
+	w.ring()
 }
 
 // ring makes the driver take a step.
-func (n *wakeUps) ring() {
+func (w *wakeUps) ring() {
 	select {
-	case n.signal <- struct{}{}:
+	case w.signal <- struct{}{}:
 	default:
 	}
 }
 
 // takeWakeUps handles the pending wake-ups.
 func (d *driver) takeWakeUps() {
-	n := &d.relay.wakeUps
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, lane := range n.lanes {
-		if h := d.relay.lanes[lane].hold; h != nil && !h.closed {
-			h.ready.wanted = true
-			d.pollSoon() // poll soon: the transaction may also have written to lanes that the wake-up does not name
+	w := &d.relay.wakeUps
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, lane := range w.lanes {
+		if h := d.relay.lanes[lane].hold; h != nil && !h.closed() {
+			h.reader.ready.signal()
+			d.pollSoon() // the transaction may also have written to lanes that the wake-up does not name
 		} else {
-			n.all = true
+			w.all = true
 		}
 	}
-	if n.all {
+	if w.all {
 		d.pollNow()
 	}
-	n.all = false
-	n.lanes = n.lanes[:0]
+	w.all = false
+	w.lanes = w.lanes[:0]
 }

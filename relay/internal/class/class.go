@@ -2,13 +2,13 @@ package class
 
 import "time"
 
-// firstSweep is the length of an outage, in longest pauses, after which all its retries get another try.
+// firstSweep is the length of an outage, in longest delays, after which all its retries get another try.
 const firstSweep = 20
 
 // Class is the state of messages that are likely to fail together.
 type Class struct {
 	Traits
-	// Cause is the last failure that paused the class.
+	// Cause is the last failure that tripped the class's breaker.
 	Cause error
 
 	set                      *Set
@@ -17,14 +17,17 @@ type Class struct {
 	fresh, retries           Flow
 	used, accepted, answered time.Time
 
-	trips          int       // the pauses in a row, or 0
-	since, probeAt time.Time // when the outage began, and when its last pause ends
-	sweep          time.Time // retries that were due by this time are tried in spite of the pause
-	asked          time.Time // the end of the pause that the broker asked for
-	reported       bool      // its pause is reported, and the end is not
+	trips          int       // how often the breaker has tripped in a row, or 0 if it is closed
+	since, probeAt time.Time // when the outage began, and when its last delay ends
+	sweep          time.Time // retries that were due by this time are tried in spite of the breaker
+	asked          time.Time // the end of the delay that the broker asked for
+	reported       bool      // its breaker was last reported as open
 }
 
 func (c *Class) calls() int { return c.fresh.calls + c.retries.calls }
+
+// IsHandler reports whether the class's messages go to a consumer's handler.
+func (c *Class) IsHandler() bool { return c.Rules != nil }
 
 // Capped reports whether the class has all the calls that its rules allow.
 func (c *Class) Capped() bool {
@@ -36,15 +39,16 @@ func (c *Class) Shared() bool { return c.Name != "" || c.set.Several() }
 
 func (c *Class) working(now time.Time) bool { return now.Sub(c.accepted) < c.set.cfg.Most }
 
-// Failing reports whether this relay cannot publish the class: it is paused, or fails and has had no success lately.
+// Failing reports whether this relay cannot publish the class: its breaker is open, or it fails and has had no success lately.
 func (c *Class) Failing(now time.Time) bool {
-	return c.BreakerOpen(now) || (c.fresh.failed || c.retries.failed) && !c.working(now)
+	failed := c.fresh.failed || c.retries.failed
+	return c.BreakerOpen(now) || failed && !c.working(now)
 }
 
-// BreakerOpen reports whether the class's retries are paused.
+// BreakerOpen reports whether the class's circuit breaker keeps its retries back.
 func (c *Class) BreakerOpen(now time.Time) bool { return c.trips > 0 || c.Asked(now) > 0 }
 
-// Asked returns the rest of the pause that the broker asked for. Nothing is tried during it.
+// Asked returns the rest of the delay that the broker asked for. Nothing is tried during it.
 func (c *Class) Asked(now time.Time) time.Duration {
 	if c.asked.IsZero() && c.destination.asked.IsZero() { // the usual case, which each step asks about for each queue
 		return 0
@@ -52,7 +56,7 @@ func (c *Class) Asked(now time.Time) time.Duration {
 	return max(0, c.asked.Sub(now), c.destination.asked.Sub(now))
 }
 
-// SweepOrWait returns how long a retry that came due at the given time must wait. After each pause, any one retry
+// SweepOrWait returns how long a retry that came due at the given time must wait. After each delay, any one retry
 // is tried: the probe. In case the probes meet only bad messages, a sweep tries each retry once: when the
 // outage begins, and whenever it has lasted four times as long.
 func (c *Class) SweepOrWait(now, due time.Time) time.Duration {
@@ -71,7 +75,7 @@ func (c *Class) IsProbe(due time.Time) bool { return c.trips > 0 && !due.Before(
 // Sweep gives each retry that is due by now a try, because some were parked without one.
 func (c *Class) Sweep(now time.Time) { c.sweep = now.Add(1) }
 
-// Answered records an answer that shows a working broker, and ends the pause. A pause that the broker
+// Answered records an answer that shows a working broker, and closes the breaker. A delay that the broker
 // asked for stays, since the answer may belong to an earlier call.
 func (c *Class) Answered(now time.Time) {
 	if c.Asked(now) > 0 {
@@ -104,12 +108,12 @@ type Outage struct {
 	Age   time.Duration
 	// Local reports that the error says nothing about the destination's other classes.
 	Local bool
-	// Asked is the pause that the broker asks for.
+	// Asked is the delay that the broker asks for.
 	Asked time.Duration
 }
 
-// RecordOutage records an outage, and returns how long to park its message. That does not include the class's
-// pause, because another relay or the next run may be able to publish the message.
+// RecordOutage records an outage, and returns how long to park its message. That does not include the breaker's
+// delay, because another relay or the next run may be able to publish the message.
 func (f *Flow) RecordOutage(now time.Time, o Outage) time.Duration {
 	c := f.Class
 	cfg := &f.Class.set.cfg
@@ -122,24 +126,26 @@ func (f *Flow) RecordOutage(now time.Time, o Outage) time.Duration {
 			c.destination.asked = now.Add(o.Asked)
 		}
 	}
+	othersPass := c.answered.After(o.Began) || f.isRetries() && c.working(now)
 	switch {
 	case c.trips > 0:
 		if longer || f.isRetries() && !now.Before(c.probeAt) {
 			c.trip(now, o)
 		}
-	case o.Asked > 0, !c.answered.After(o.Began) && (!f.isRetries() || !c.working(now)): // nothing else gets through
+	case o.Asked > 0, !othersPass:
 		if !c.accepted.Before(c.since) { // otherwise only a refusal has interrupted the outage
 			c.since = now
 			c.sweep = now
 		}
 		c.trip(now, o)
 	}
-	if c.working(now) { // successes end every pause, so only its delay paces the message
+	if c.working(now) { // successes keep closing the breaker, so only its own delay slows the message
 		return max(c.Asked(now), cfg.Dice.Pause(1, max(o.Age, cfg.Least), cfg.Most))
 	}
 	return c.Asked(now)
 }
 
+// trip opens the breaker, or keeps it open for longer.
 func (c *Class) trip(now time.Time, o Outage) {
 	cfg := &c.set.cfg
 	d := c.destination
@@ -148,7 +154,8 @@ func (c *Class) trip(now time.Time, o Outage) {
 	c.probeAt = now.Add(wait)
 	c.Cause = o.Err
 	change := Change{Wait: max(wait, c.Asked(now)), Err: o.Err}
-	if !o.Local && (o.Asked > 0 || !d.answered.After(c.since) && !d.answered.After(o.Began)) {
+	silent := !d.answered.After(c.since) && !d.answered.After(o.Began)
+	if !o.Local && (o.Asked > 0 || silent) {
 		change.Destination = d.name
 		d.reported = true
 	} else {

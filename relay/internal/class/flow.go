@@ -41,7 +41,7 @@ func (c *Class) Flow(retry bool) *Flow {
 
 func (f *Flow) isRetries() bool { return f == &f.Class.retries }
 
-// Limit returns how many calls the flow may have under way without being paced.
+// Limit returns how many calls the flow may have under way before further ones are spaced out.
 func (f *Flow) Limit() int { return f.limit }
 
 // NextCall returns the time from which the flow may start another call. ok is false if a call must end first.
@@ -58,7 +58,12 @@ func MostHanging(n int) int { return max(1, n*3/4) }
 
 // Yields reports whether the flow must leave something to others before its next call. Its first call is
 // free, and the new messages of a relay's only topic may take all, unless they hang.
-func (f *Flow) Yields() bool { return f.calls > 0 && (f.Class.Shared() || f.isRetries() || f.hung) }
+func (f *Flow) Yields() bool {
+	if f.Idle() {
+		return false
+	}
+	return f.Class.Shared() || f.isRetries() || f.hung
+}
 
 // Greedy reports whether the flow's class has seven eighths of the calls that it could get.
 func (f *Flow) Greedy() bool { return f.Class.calls() >= 7*(f.Class.set.Free()-1) }
@@ -68,7 +73,10 @@ func (f *Flow) Greedy() bool { return f.Class.calls() >= 7*(f.Class.set.Free()-1
 func (f *Flow) First() bool { return f.calls == 0 && f.spent <= f.Class.set.clock+Quick }
 
 // Single reports whether the flow's next call gets one message, so that no others fail or hang with it.
-func (f *Flow) Single() bool { return f.hung || f.isRetries() && (f.failed || f.Class.trips > 0) }
+func (f *Flow) Single() bool {
+	failing := f.failed || f.Class.trips > 0
+	return f.hung || f.isRetries() && failing
+}
 
 // Idle reports whether the flow has no call under way.
 func (f *Flow) Idle() bool { return f.calls == 0 }

@@ -2,7 +2,8 @@
 // supplies time, randomness and the broker's answers. It never decides what an error costs.
 //
 // A [Class] is the messages that are likely to fail together: a topic, or what the publisher names. Its
-// new messages and its retries are two [Flow]s, each with a limit of calls. An outage pauses the retries.
+// new messages and its retries are two [Flow]s, each with a limit of calls. An outage opens the class's
+// circuit breaker, which delays the retries.
 package class
 
 import (
@@ -20,16 +21,16 @@ const memory = 10 * time.Minute
 type Config struct {
 	// Calls is the number of publish calls that the relay may have under way.
 	Calls int
-	// Least and Most bound a pause.
+	// Least and Most bound a breaker's delay.
 	Least, Most time.Duration
 	Dice        backoff.Dice
 	// Destination names a topic's destination.
 	Destination func(topic string) string
-	// Report is called when a pause begins, grows or ends.
+	// Report is called when a breaker trips or closes.
 	Report func(Change)
 }
 
-// Change describes a pause of a class or, if Topic is empty, of a destination. Err is nil if the pause has ended.
+// Change describes the breaker of a class or, if Topic is empty, of a destination. Err is nil if it has closed.
 type Change struct {
 	Destination, Topic, Class string
 	Wait                      time.Duration
@@ -62,7 +63,7 @@ type Set struct {
 type destination struct {
 	name            string
 	asked, answered time.Time
-	reported        bool // its pause is reported, and the end is not
+	reported        bool // its breaker was last reported as open
 }
 
 // New returns an empty set.
@@ -103,10 +104,10 @@ func (s *Set) Several() bool { return len(s.classes) > 1 }
 // Busy reports whether three quarters of the calls are in use.
 func (s *Set) Busy() bool { return 4*s.calls >= 3*s.cfg.Calls }
 
-// Working reports whether a message of any class was accepted within the longest pause.
+// Working reports whether a message of any class was accepted within the longest delay.
 func (s *Set) Working(now time.Time) bool { return now.Sub(s.accepted) < s.cfg.Most }
 
-// prune forgets unused classes, to bound memory. A paused class with retries is used after every pause.
+// prune forgets unused classes, to bound memory. A class with retries behind an open breaker is used after every delay.
 func (s *Set) prune(now time.Time) {
 	s.pruned = now
 	used := make(map[*destination]bool)

@@ -157,8 +157,9 @@ func (f *Floors) Done(now time.Time, q Query, h *dialect.Horizon) {
 }
 
 func (f *Floors) take(q Query, h *dialect.Horizon) {
-	if h.Server != f.server || h.Newest < f.reached || f.pending != nil && h.Newest < f.pending.Newest {
-		f.Reset() // the server changed or lost its last commits
+	lostCommits := h.Newest < f.reached || f.pending != nil && h.Newest < f.pending.Newest
+	if h.Server != f.server || lostCommits {
+		f.Reset()
 		f.server = h.Server
 	}
 	if f.pending != nil && h.Running >= f.pending.Begun {

@@ -172,8 +172,8 @@ func (s *Set) Closed(shelf int) bool {
 	return slices.ContainsFunc(s.pauses, func(r control.Rule) bool { return r.Shelf == shelf })
 }
 
-// Halted reports whether the whole outbox is paused.
-func (s *Set) Halted() bool {
+// AllPaused reports whether the whole outbox is paused.
+func (s *Set) AllPaused() bool {
 	return slices.ContainsFunc(s.pauses, func(r control.Rule) bool { return r.Scope == control.Scope{} })
 }
 

@@ -24,6 +24,9 @@ type Queue struct {
 // Len returns the number of items.
 func (q *Queue) Len() int { return len(q.items) }
 
+// Holds reports whether the queue has an item of the kind.
+func (q *Queue) Holds(k Kind) bool { return q.Kind == k && len(q.items) > 0 }
+
 // Front returns the oldest item.
 func (q *Queue) Front() *Item { return q.items[0] }
 
@@ -37,6 +40,9 @@ func (q *Queue) Take(n int) (taken []*Item) {
 	}
 	return taken
 }
+
+// Pop is like [Queue.Take] for the oldest item.
+func (q *Queue) Pop() *Item { return q.Take(1)[0] }
 
 // TakeWhile is like [Queue.Take], but stops at the first item that ok rejects.
 func (q *Queue) TakeWhile(most int, ok func(*Item) bool) []*Item {

@@ -107,7 +107,7 @@ type Window struct {
 	added    int
 	keys     int  // the number of heads right after the last Add
 	heads    int  // the current number of heads
-	advanced bool // a key went on to its next message since the last call of Flowing
+	advanced bool // a key went on to its next message since ResetFlowing
 	left     bool // some items have the outcome Left, for Prune
 }
 
@@ -242,7 +242,10 @@ func (w *Window) Trim(most Load, kinds ...Kind) {
 		if it.next != nil {
 			it.next.depth = it.depth + 1
 		}
-		if !it.taken && !it.Marked && (!it.head || it.Part == 0 && slices.Contains(kinds, it.Kind)) {
+		if it.taken || it.Marked {
+			continue
+		}
+		if !it.head || it.Part == 0 && slices.Contains(kinds, it.Kind) {
 			spare = append(spare, it)
 		}
 	}
@@ -265,13 +268,11 @@ func (w *Window) Trim(most Load, kinds ...Kind) {
 	}
 }
 
-// Flowing reports whether most keys are still working through their messages. A new read should then wait:
-// it would skip those keys, and fill the window with the first key that finished.
-func (w *Window) Flowing() bool {
-	advanced := w.advanced
-	w.advanced = false
-	return advanced && 2*w.heads > w.keys
-}
+// Flowing reports whether most keys still have messages, and one has gone on to its next since ResetFlowing.
+func (w *Window) Flowing() bool { return w.advanced && 2*w.heads > w.keys }
+
+// ResetFlowing begins a new period for Flowing.
+func (w *Window) ResetFlowing() { w.advanced = false }
 
 // Known lists the keys and rows that a read must skip because they are in the window. Get it before
 // the read starts, since the read may return rows that are settled while it runs.

@@ -1,0 +1,80 @@
+// Package lastreason parses the reason that is stored with a parked message.
+//
+// Most reasons are the text of an error. A few are notes from one relay to the next, which acts on them.
+// Relays of other releases read and write those too, so they are stored data: never reword one.
+package lastreason
+
+import "strings"
+
+// A Kind says what a reason means to a relay.
+type Kind uint8
+
+const (
+	// None means that the message has no reason.
+	None Kind = iota
+	// Failed means that a try has failed. It is the kind of any other text.
+	Failed
+	// Shelved means that an operator's rule has kept back a message that has never failed.
+	Shelved
+	// Unreleased means that the message was among its lane's first after an expired lease.
+	Unreleased
+	// Begun replaces Unreleased during the message's call. An older relay does not know it, and watches the message again.
+	Begun
+	// Crashed means that the message's call has had no outcome. An older relay also stores it in place of Begun.
+	Crashed
+	// SetAside means that the message was parked without a try, so that other classes could pass.
+	SetAside
+	// Split means that the message was in a handler's batch that failed.
+	Split
+	// Requeued means that an operator has requeued an undecodable message, which now waits for a receiver.
+	Requeued
+)
+
+// The whole reasons.
+const (
+	ShelvedText    = "it waits for a pause or a pace"
+	UnreleasedText = "its lane was not released"
+	BegunText      = "a try began after its lane was taken over"
+	CrashedText    = "the process ended while it was being published or handled"
+)
+
+// The beginnings of the reasons that go on with a cause.
+const (
+	SetAsidePrefix = "topic is set aside"
+	SplitPrefix    = "its batch failed"
+	RequeuedPrefix = "undecodable, and waits an hour for a running receiver to decode it again: "
+)
+
+// Parse returns the kind of a stored reason.
+func Parse(reason string) Kind {
+	switch {
+	case reason == "":
+		return None
+	case reason == ShelvedText:
+		return Shelved
+	case reason == UnreleasedText:
+		return Unreleased
+	case reason == BegunText:
+		return Begun
+	case reason == CrashedText:
+		return Crashed
+	case strings.HasPrefix(reason, SetAsidePrefix):
+		return SetAside
+	case strings.HasPrefix(reason, SplitPrefix):
+		return Split
+	case strings.HasPrefix(reason, RequeuedPrefix):
+		return Requeued
+	default:
+		return Failed
+	}
+}
+
+// IsFailure reports whether the reason tells an operator of a failure, and is not just a relay's note.
+func (k Kind) IsFailure() bool {
+	switch k {
+	case None, Shelved, Unreleased, Begun:
+		return false
+	default:
+		return true
+	}
+}

@@ -1,0 +1,88 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/relay/internal/window"
+)
+
+// This file tells operators which rules the relay follows.
+
+// confirmation is the state of a relay's confirmation.
+type confirmation struct {
+	stamp    *int64 // the stamp that the relay last confirmed
+	running  bool
+	failures int       // confirmations in a row that failed
+	retryAt  time.Time // the earliest time for the next confirmation
+	renewAt  time.Time // when to check that the confirmation is still there
+}
+
+// confirm stores the stamp of the relay's rules, once its calls with paused messages have ended. Delivery
+// does not depend on that, so its failures are not [Erred] events.
+func (d *driver) confirm() {
+	r := d.relay
+	c := &r.confirmation
+	stamp := r.controls.state().Stamp()
+	if !d.confirmationDue(stamp) || slices.ContainsFunc(d.holds, d.publishesPaused) {
+		return
+	}
+	c.running = true
+	f := control.Follower{Stamp: stamp, Sleeps: d.isDrain()}
+	d.start(func() func() {
+		ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease/3)
+		defer cancel()
+		err := r.connected(ctx, func(ctx context.Context) error {
+			return control.Confirm(ctx, r.controller, r.roster, r.db, d.cfg.Owner, f)
+		})
+		return func() {
+			c.running = false
+			if err != nil {
+				c.failures++
+				c.retryAt = d.now.Add(backoff.Ceiling(c.failures, maxShortWait, recheckEvery))
+				return
+			}
+			c.stamp = &f.Stamp
+			c.failures = 0
+			c.renewAt = d.now.Add(recheckEvery)
+		}
+	})
+}
+
+// confirmationDue reports whether the stamp needs a confirmation, and one may begin.
+func (d *driver) confirmationDue(stamp int64) bool {
+	c := &d.relay.confirmation
+	noRules := len(d.relay.controls.rules) == 0
+	confirmed := c.stamp != nil && *c.stamp == stamp
+	switch {
+	case !d.relay.controls.readable, c.running, d.stopped():
+		return false
+	case noRules && (confirmed || d.cfg.UntilEmpty):
+		return false
+	case confirmed && d.now.Before(c.renewAt):
+		return false
+	default:
+		return d.reachedOrWake(c.retryAt)
+	}
+}
+
+// publishesPaused reports whether a call of the lane may have a paused message. A handler's call with a revision
+// may also handle its predecessors, and knows only the pauses from when it began.
+func (d *driver) publishesPaused(h *hold) bool {
+	return slices.ContainsFunc(h.calls, func(c *call) bool {
+		unaware := c.Flow.Class.IsHandler() && !c.Began.After(d.relay.controls.followed)
+		return slices.ContainsFunc(c.items, func(it *window.Item) bool { return it.Gate.Paused() || unaware && it.Row.Revision > 0 })
+	})
+}
+
+// leave deletes the relay's confirmation at the end of a run. If that fails, another relay does it later.
+func (r *Relay) leave(ctx context.Context) {
+	if r.confirmation.stamp != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.cfg.Grace, time.Second))
+		defer cancel()
+		_ = control.Leave(ctx, r.controller, r.db, r.cfg.Owner)
+	}
+}

@@ -1,0 +1,43 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
+)
+
+// peers is what a relay knows about the outbox's other relays.
+type peers struct {
+	none   bool
+	readAt time.Time // the earliest time to read the list again
+}
+
+// alone reports whether the list of running relays had no other when it was last read.
+func (d *driver) alone() bool {
+	d.readPeers()
+	return d.relay.peers.none
+}
+
+// readPeers reads the list of running relays, at most once per turn.
+func (d *driver) readPeers() {
+	r := d.relay
+	if r.roster == nil || d.ending || !d.now.After(r.peers.readAt) {
+		return
+	}
+	r.peers.readAt = d.now.Add(d.cfg.Turn)
+	// If a lasting relay has its heartbeats off, others may have too.
+	listsAll := d.cfg.Heartbeat != NoHeartbeat || d.endsWhenEmpty()
+	d.start(func() func() {
+		ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease)
+		defer cancel()
+		list, err := r.roster.Relays(ctx, r.db)
+		// This relay need not be listed, since its first heartbeat may be under way.
+		others := slices.ContainsFunc(list, func(e dialect.RelayState) bool {
+			return e.Owner != d.cfg.Owner && !control.IsOldReport(e)
+		})
+		return func() { r.peers.none = err == nil && !others && listsAll }
+	})
+}

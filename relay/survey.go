@@ -1,0 +1,128 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
+)
+
+// This file finds the lanes that have shelved messages. A poll cannot see those, since they are
+// not due, so some polls are followed by a survey of the shelves.
+
+// shelves is what a relay knows about all lanes' shelves.
+type shelves struct {
+	surveyed   bool
+	surveyAt   time.Time   // the earliest time for the next survey
+	offerFirst bool        // the last survey's lanes were offered before the poll's
+	some       atomic.Bool // a shelf has messages
+	open       atomic.Bool // an open shelf has messages
+}
+
+// Shelved reports whether messages wait for a pause or a pace, or the whole outbox is paused, as far as the relay
+// knows. Nothing signals the end of that, so a caller of [Relay.Drain] should call it again about every second meanwhile.
+func (r *Relay) Shelved() bool { return r.shelves.some.Load() || r.controls.allPaused.Load() }
+
+// noteShelf records that a lane has a message on a shelf.
+func (d *driver) noteShelf(l *lane, shelf int) {
+	if !slices.Contains(l.shelves, shelf) {
+		l.shelves = append(l.shelves, shelf)
+	}
+	d.relay.shelves.some.Store(true)
+	if !d.relay.gates.Closed(shelf) {
+		d.relay.shelves.open.Store(true)
+	}
+}
+
+// surveyDue reports whether the next poll should read the shelves.
+func (d *driver) surveyDue() bool {
+	s := &d.relay.shelves
+	switch {
+	case !s.surveyed:
+		return true
+	case len(d.relay.controls.rules) == 0 && !s.some.Load():
+		return false
+	case d.endsWhenEmpty() && d.polls.clean: // this poll may be the last
+		return true
+	default:
+		return !d.now.Before(s.surveyAt)
+	}
+}
+
+// survey reads the shelves. It also deletes the rules that nothing needs any more.
+func (r *Relay) survey(ctx context.Context, rules []control.Rule) ([]dialect.LaneShelf, error) {
+	found, err := control.Shelves(ctx, r.controller, r.db, r.cfg.Owner)
+	if err != nil || len(rules) == 0 {
+		return found, err
+	}
+	if err := r.syncClock(ctx); err != nil {
+		return nil, err
+	}
+	for i := range rules {
+		rule := &rules[i]
+		if rule.Shelf < 0 || !rule.Obsolete(r.clock.now()) {
+			continue
+		}
+		inUse := slices.ContainsFunc(found, func(s dialect.LaneShelf) bool { return s.Shelf == rule.Shelf })
+		if !inUse {
+			_ = rule.Delete(ctx, r.controller, r.db) // the next survey tries again
+		}
+	}
+	return found, nil
+}
+
+// applySurvey takes the result of a survey, and offers the free lanes that have messages on an open shelf.
+func (d *driver) applySurvey(found []dialect.LaneShelf) {
+	r := d.relay
+	s := &r.shelves
+	found = slices.DeleteFunc(found, func(f dialect.LaneShelf) bool { return f.Lane >= len(r.lanes) })
+	for i := range r.lanes {
+		// Keep the order of the rest, since a lane's shelves take turns.
+		r.lanes[i].shelves = slices.DeleteFunc(r.lanes[i].shelves, func(shelf int) bool {
+			return !slices.ContainsFunc(found, func(f dialect.LaneShelf) bool { return f.Lane == i && f.Shelf == shelf })
+		})
+	}
+
+	s.offerFirst = !s.offerFirst // if workers are scarce, neither kind of lane may always come first
+	open := false
+	for _, f := range found {
+		l := &r.lanes[f.Lane]
+		d.noteShelf(l, f.Shelf)
+		if r.gates.Closed(f.Shelf) {
+			continue
+		}
+		open = true
+		if f.Free && l.hold == nil {
+			d.offerShelved(f.Candidate)
+		}
+	}
+
+	s.some.Store(len(found) > 0)
+	s.open.Store(open)
+	s.surveyed = true
+	s.surveyAt = d.now.Add(time.Second)
+	if open {
+		s.surveyAt = d.now.Add(maxShortWait)
+	}
+}
+
+// offerShelved adds a free lane to the poll's offers, unless they have it.
+func (d *driver) offerShelved(c dialect.Candidate) {
+	p := &d.polls
+	if slices.ContainsFunc(p.offers, func(other dialect.Candidate) bool { return other.Lane == c.Lane }) {
+		return
+	}
+	c.Due = true
+	claimable := d.noteCandidate(c)
+	if !claimable {
+		return
+	}
+	if d.relay.shelves.offerFirst {
+		p.offers = slices.Insert(p.offers, 0, c)
+	} else {
+		p.offers = append(p.offers, c)
+	}
+}
