@@ -104,6 +104,7 @@ func (d *driver) step() {
 	d.bookTokens()
 	d.read()
 	d.settle()
+	d.readPeers()
 	d.handOver()
 	d.writeNote()
 	d.confirm()

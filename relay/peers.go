@@ -16,15 +16,27 @@ type peers struct {
 }
 
 // alone reports whether the list of running relays had no other when it was last read.
-func (d *driver) alone() bool {
-	d.readPeers()
-	return d.relay.peers.none
+func (d *driver) alone() bool { return d.relay.peers.none }
+
+// peersMatter reports whether the relay would leave a lane to another, if there is one.
+func (d *driver) peersMatter() bool {
+	for _, h := range d.holds {
+		if d.failsIn(h) || d.behindForTurn(h) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(d.polls.offers, func(c dialect.Candidate) bool {
+		return d.leavesToOthers(&d.relay.lanes[c.Lane])
+	})
 }
 
-// readPeers reads the list of running relays, at most once per turn.
+// readPeers reads the list of running relays while it matters, at most once per turn.
 func (d *driver) readPeers() {
 	r := d.relay
 	if r.roster == nil || d.ending || !d.now.After(r.peers.readAt) {
+		return
+	}
+	if !d.peersMatter() {
 		return
 	}
 	r.peers.readAt = d.now.Add(d.cfg.Turn)

@@ -21,6 +21,7 @@ import (
 
 // send starts publish calls. It then parks, shelves or expires the messages that must not wait in a window.
 func (d *driver) send() {
+	d.beginSweeps()
 	d.startCalls()
 	for _, h := range d.holds {
 		waiting := h.window.Waiting
@@ -30,6 +31,17 @@ func (d *driver) send() {
 		h.prune()
 		if h.window.Waiting < waiting {
 			d.stepAgain() // another message is now first in its queue or key
+		}
+	}
+}
+
+// beginSweeps lets the retries of a long outage pass their breaker now and then.
+func (d *driver) beginSweeps() {
+	for _, h := range d.holds {
+		for _, q := range h.window.Queues() {
+			if q.Holds(window.Retry) || q.Holds(window.Suspect) {
+				q.Flow.Class.SweepIfDue(d.now)
+			}
 		}
 	}
 }
@@ -108,7 +120,7 @@ func (d *driver) mayTry(h *hold, q *window.Queue) bool {
 // message waits only for a delay that the broker has asked for.
 func (d *driver) breakerWait(it *window.Item) time.Duration {
 	if it.Parked() {
-		return it.Flow.Class.SweepOrWait(d.now, it.Due)
+		return it.Flow.Class.Wait(d.now, it.Due)
 	}
 	return it.Flow.Class.Asked(d.now)
 }

@@ -56,17 +56,20 @@ func (c *Class) Asked(now time.Time) time.Duration {
 	return max(0, c.asked.Sub(now), c.destination.asked.Sub(now))
 }
 
-// SweepOrWait returns how long a retry that came due at the given time must wait. After each delay, any one retry
-// is tried: the probe. In case the probes meet only bad messages, a sweep tries each retry once: when the
-// outage begins, and whenever it has lasted four times as long.
-func (c *Class) SweepOrWait(now, due time.Time) time.Duration {
-	if now.Sub(c.sweep) >= max(firstSweep*c.set.cfg.Most, 3*c.sweep.Sub(c.since)) {
-		c.sweep = now
-	}
+// Wait returns how long a retry that came due at the given time must wait. After each delay, any one retry is tried: the probe.
+func (c *Class) Wait(now, due time.Time) time.Duration {
 	if !c.IsProbe(due) {
 		return c.Asked(now)
 	}
 	return max(c.Asked(now), c.probeAt.Sub(now))
+}
+
+// SweepIfDue gives each due retry a try, in case the probes meet only bad messages. Such a sweep
+// comes when an outage begins, and whenever it has lasted four times as long.
+func (c *Class) SweepIfDue(now time.Time) {
+	if now.Sub(c.sweep) >= max(firstSweep*c.set.cfg.Most, 3*c.sweep.Sub(c.since)) {
+		c.sweep = now
+	}
 }
 
 // IsProbe reports whether a retry that came due at the given time can be tried only as a probe, which goes alone.

@@ -31,7 +31,7 @@ func newRig(t *testing.T) *rig {
 func (r *rig) pass(d time.Duration)        { r.now = r.now.Add(d) }
 func (r *rig) topic(name string) *Class    { return r.Of(r.now, name, Traits{}) }
 func (r *rig) accept(f *Flow)              { f.Accept(r.now, r.now) }
-func (r *rig) wait(c *Class) time.Duration { return c.SweepOrWait(r.now, r.now) }
+func (r *rig) wait(c *Class) time.Duration { return c.Wait(r.now, r.now) }
 
 // outage fails a call that began just now.
 func (r *rig) outage(f *Flow, o Outage) time.Duration {
@@ -179,7 +179,9 @@ func TestSweeps(t *testing.T) {
 	r.outage(&c.fresh, Outage{})
 	var minutes []float64
 	for ; r.now.Sub(start) < 3*time.Hour; r.pass(time.Minute) {
-		if r.outage(&c.retries, Outage{}); c.SweepOrWait(r.now, due) == 0 {
+		r.outage(&c.retries, Outage{})
+		c.SweepIfDue(r.now)
+		if c.Wait(r.now, due) == 0 {
 			minutes, due = append(minutes, r.now.Sub(start).Minutes()), r.now
 		}
 	}
