@@ -52,7 +52,8 @@ func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) (
 		f.All = true
 	}
 	d, err := f.forWaiting(false)
-	if err = cmp.Or(err, o.supports(d)); err != nil {
+	err = cmp.Or(err, o.supports(d))
+	if err != nil {
 		return nil, fmt.Errorf("parked: %w", err)
 	}
 	var list []Parked

@@ -80,7 +80,8 @@ func (o *Outbox) Warnings(in dialect.Inspection) []string {
 // versions returns the oldest schema this program runs on and the newest it knows.
 func (o *Outbox) versions() (needed, newest int) {
 	for _, step := range o.store.Steps() {
-		if newest = step.Version; !step.Optional {
+		newest = step.Version
+		if !step.Optional {
 			needed = step.Version
 		}
 	}

@@ -80,7 +80,8 @@ func (p *Operator) Pause(ctx context.Context, s Scope, d time.Duration) error {
 		if r.Paused(now) {
 			since = r.Pause.Since
 		}
-		if r.Pause = (control.Pause{Since: since, Who: truncate(p.who, 100), Why: truncate(p.why, 300)}); d > 0 {
+		r.Pause = (control.Pause{Since: since, Who: truncate(p.who, 100), Why: truncate(p.why, 300)})
+		if d > 0 {
 			r.Pause.Until = now.Add(d)
 		}
 		return true

@@ -45,7 +45,8 @@ func (o *Outbox) SelectDiscard(ctx context.Context, f Filter, limit int) (*Selec
 // discardOf resolves f for a discard.
 func (o *Outbox) discardOf(f Filter) (selection.Filter, error) {
 	d, err := f.ForParked().forWaiting(true)
-	if err = cmp.Or(err, o.supports(d)); err != nil {
+	err = cmp.Or(err, o.supports(d))
+	if err != nil {
 		return d, fmt.Errorf("%s: %w", ActionDiscard, err)
 	}
 	if _, ok := dialect.As[dialect.ReadyDiscarder](o.store); !ok && slices.Contains(f.States, Ready) {

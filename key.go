@@ -83,7 +83,8 @@ func (o *Outbox) erase(ctx context.Context, key string, do func(*sqlkey.Search, 
 	// A move's fence would refuse an erasure, but only if there is something to erase. The other
 	// side of the move may still have the key's messages, so check for a move first.
 	in := dialect.Inspection{Version: 1}
-	if o.noteMove(ctx, &in); in.MovedTo != "" {
+	o.noteMove(ctx, &in)
+	if in.MovedTo != "" {
 		return Erasure{}, movedError{fmt.Errorf("%s: %s", ActionErase, in.Problems[0])}
 	} else if len(in.Problems) > 0 {
 		return Erasure{}, fmt.Errorf("%s: %w: %s", ActionErase, ErrNotReady, in.Problems[0])

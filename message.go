@@ -143,7 +143,8 @@ func (o *Outbox) record(ctx context.Context, m Message) (dialect.Message, error)
 		return dialect.Message{}, err
 	}
 	if m.ID == (uuid.UUID{}) {
-		if m.ID, err = uuid.NewV7(); err != nil {
+		m.ID, err = uuid.NewV7()
+		if err != nil {
 			return dialect.Message{}, fmt.Errorf("new message id: %w", err)
 		}
 	}

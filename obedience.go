@@ -93,7 +93,8 @@ func (o *Outbox) AwaitRelays(ctx context.Context) (ob Obedience, err error) {
 			return ob, err
 		}
 		// Changed is negative if the clock was set back.
-		if ob = next; !some || len(ob.Pending) == 0 && (ob.Changed >= 2*control.ClaimWithin || ob.Changed < 0) {
+		ob = next
+		if !some || len(ob.Pending) == 0 && (ob.Changed >= 2*control.ClaimWithin || ob.Changed < 0) {
 			return ob, nil
 		}
 		if !backoff.Sleep(ctx, 200*time.Millisecond) {

@@ -148,7 +148,8 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 		if err != nil {
 			return nil, err
 		}
-		if records = rest; len(records) == 0 {
+		records = rest
+		if len(records) == 0 {
 			return ids, nil
 		}
 	}

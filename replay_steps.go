@@ -52,7 +52,8 @@ func (o *Outbox) runReplay(ctx context.Context, q selection.Request, opts Replay
 					did, next, err := r.step(ctx, func(ctx context.Context) (int, *dialect.Cursor, error) {
 						return do(ctx, cursor, n)
 					})
-					if r.done += did; err == nil {
+					r.done += did
+					if err == nil {
 						cursor = next
 					}
 					return err

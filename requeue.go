@@ -44,7 +44,8 @@ func (o *Outbox) requeueOf(f Filter) (selection.Filter, error) {
 	if err == nil && slices.Contains(f.States, Shelved) {
 		err = &InvalidError{Field: "state", Reason: `"shelved" cannot be requeued: resume the messages, or change their pace`}
 	}
-	if err = cmp.Or(err, o.supports(d)); err != nil {
+	err = cmp.Or(err, o.supports(d))
+	if err != nil {
 		return d, fmt.Errorf("%s: %w", ActionRequeue, err)
 	}
 	return d, nil

@@ -45,7 +45,8 @@ type broker struct {
 // step counts a try or a settlement of a message. The caller holds b.mu.
 func (b *broker) step(id uuid.UUID) {
 	const most = 20
-	if b.stepsOf[id]++; b.stepsOf[id] <= most {
+	b.stepsOf[id]++
+	if b.stepsOf[id] <= most {
 		b.steps.Add(1)
 	}
 }
@@ -88,7 +89,8 @@ func (b *broker) one(ctx context.Context, name string, m *relay.Message) error {
 	b.tries[m.ID]++
 	b.step(m.ID)
 	if m.HasKey() {
-		if b.inTry[m.Key] = append(b.inTry[m.Key], name); len(b.inTry[m.Key]) > 1 {
+		b.inTry[m.Key] = append(b.inTry[m.Key], name)
+		if len(b.inTry[m.Key]) > 1 {
 			b.overlaps = append(b.overlaps, overlap{
 				relays: slices.Clone(b.inTry[m.Key]),
 				what:   fmt.Sprintf("two publishes of key %.40q were under way at the same moment (relays %v, lane %d, epoch %d)", m.Key, b.inTry[m.Key], m.Lane, m.Epoch),

@@ -121,7 +121,8 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 		Engine: target.Dialect.Name(), Program: program(), Began: began.UTC().Truncate(time.Second),
 		Seed: target.Seed, Short: target.Short,
 	}
-	if report.Server, err = server(ctx, target); err != nil {
+	report.Server, err = server(ctx, target)
+	if err != nil {
 		return report, fmt.Errorf("conformance: %w", err)
 	}
 	chosen := suite(&target).Select(opts.Match)

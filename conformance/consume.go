@@ -229,7 +229,8 @@ type slowCommit struct {
 func (d *slowCommit) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*sql.Tx, driver.Tx, error) {
 	tx, end, err := dialect.Begin(ctx, d.Dialect, db, opts)
 	return tx, ending{end, func() error {
-		if d.gate.pass(ctx); d.fails {
+		d.gate.pass(ctx)
+		if d.fails {
 			return errKilled
 		}
 		return end.Commit()

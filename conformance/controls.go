@@ -210,7 +210,8 @@ func (s *speedometer) of(react reaction) reaction {
 			p := &s.periods[i]
 			took := s.t.since(p.began)
 			most := int(s.rate*took.Seconds() + float64(p.relays+1)*max(1, s.rate/5))
-			if p.tries++; p.tries > most {
+			p.tries++
+			if p.tries > most {
 				s.t.abort("%d tries started within %v after %s, want at most %d from %d relays at %g a second",
 					p.tries, took.Round(time.Millisecond), p.since, most, p.relays, s.rate)
 			}

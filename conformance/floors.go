@@ -72,10 +72,12 @@ func (s watchedStore) Horizon(ctx context.Context, db dialect.DB, floors dialect
 	defer w.mu.Unlock()
 	w.sure = h.Sure && h.Server != 0
 	moves := h.Running > w.running
-	if w.running = h.Running; quiet && moves && !h.Sure {
+	w.running = h.Running
+	if quiet && moves && !h.Sure {
 		h.Running = h.Begun
 	}
-	if w.behind++; h.Running >= w.pending.Begun {
+	w.behind++
+	if h.Running >= w.pending.Begun {
 		w.pending, w.reached, w.behind = h, w.reached+1, 0
 	}
 	return h, nil
@@ -135,7 +137,8 @@ func (w *floorWatch) awaitFloors(endSnapshot func()) (floor int64) {
 		return h.Running < begun
 	}
 	if held() {
-		if endSnapshot(); !held() {
+		endSnapshot()
+		if !held() {
 			w.t.fail("a snapshot that only reads holds the floors back")
 		}
 	}

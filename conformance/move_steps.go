@@ -44,7 +44,8 @@ func (a *moveAttempt) run(ctx context.Context, from, to *outbox.Outbox, stop fun
 		defer db.Close()
 		var err error
 		d := wrapped(box.Dialect(), func(store dialect.Store) dialect.Store { return stepStore{store, s} })
-		if boxes[i], err = outbox.New(db, d, configOf(box.Tables())); err != nil {
+		boxes[i], err = outbox.New(db, d, configOf(box.Tables()))
+		if err != nil {
 			return err
 		}
 	}
@@ -113,7 +114,8 @@ func (s *stepper) at(name string) error {
 
 func (s *stepper) before(st sqlhook.Statement) error {
 	if name := opOf(st.Ctx); name != "" && st.InTx && st.Kind != "rollback" {
-		if s.statements--; s.statements == 0 || st.Kind == "commit" {
+		s.statements--
+		if s.statements == 0 || st.Kind == "commit" {
 			return s.at("inside " + name)
 		}
 	}

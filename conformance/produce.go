@@ -272,7 +272,8 @@ func (t *trial) keepProducing(keys, perTx int) (stop func() (committed, refused,
 		}
 		defer tx.Rollback() // after a commit it does nothing
 		became := committed
-		if _, err = t.box.Enqueue(ctx, tx, messages...); err != nil {
+		_, err = t.box.Enqueue(ctx, tx, messages...)
+		if err != nil {
 			became = rolledBack
 		} else if err = tx.Commit(); err != nil {
 			became = inDoubt
@@ -317,7 +318,8 @@ func (t *trial) othersMayWrite() bool {
 	go func() {
 		defer close(done)
 		tx, end, failed := dialect.Begin(ctx, t.target.Dialect, t.db, nil)
-		if err = failed; err == nil {
+		err = failed
+		if err == nil {
 			_, err = t.box.Enqueue(ctx, tx, m)
 			_ = end.Rollback()
 		}

@@ -141,7 +141,8 @@ func (t *trial) outlastsLease(db *sql.DB, lease time.Duration) bool {
 	}})
 	middle := t.gate()
 	t.broker.when(ofID(m.ID), func(c *call) error {
-		if middle.pass(c.ctx); c.ctx.Err() != nil {
+		middle.pass(c.ctx)
+		if c.ctx.Err() != nil {
 			return context.Cause(c.ctx)
 		}
 		return acceptIt(c)

@@ -91,7 +91,8 @@ var onlyTheMessageThatWasRead = Scenario{
 			enqueue(t.message("a"), t.message("b"), t.message("c"), t.message("c"), t.message(""))
 			due := t.due()
 			slices.SortFunc(due, func(a, b dialect.Row) int { return cmp.Compare(a.Seq, b.Seq) })
-			if ready, parked = refs(t.ready()), refs(due); len(ready) != 5 || len(parked) != 4 {
+			ready, parked = refs(t.ready()), refs(due)
+			if len(ready) != 5 || len(parked) != 4 {
 				t.fail("%d of 5 messages are ready and %d of 4 are due", len(ready), len(parked))
 			}
 		}

@@ -148,7 +148,8 @@ func (t *trial) atTheSameMoment() {
 				return
 			}
 			defer tx.Rollback()
-			if _, second = t.box.Enqueue(t.ctx, tx, m); second == nil {
+			_, second = t.box.Enqueue(t.ctx, tx, m)
+			if second == nil {
 				second = tx.Commit()
 			}
 		})

@@ -237,7 +237,8 @@ var holdIsCheap = Scenario{
 				mu.Lock()
 				defer mu.Unlock()
 				for _, row := range o.settlement.Hold {
-					if held[row.Place]++; held[row.Place] == 1 {
+					held[row.Place]++
+					if held[row.Place] == 1 {
 						t.advance()
 					}
 				}

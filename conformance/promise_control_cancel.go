@@ -55,7 +55,8 @@ func (t *trial) cancelsWithCaller(how canceler) {
 		t.enqueueAll(m)
 		t.await("a delayed message to be taken up", func() (found bool) {
 			t.inLane(state, func(rows []dialect.Ref) (s dialect.Settlement) {
-				if found = len(rows) > 0; found && state != "surfaced" {
+				found = len(rows) > 0
+				if found && state != "surfaced" {
 					s.Failed = []dialect.Failure{{Ref: rows[0], Attempts: 1, Dead: state == outbox.Dead, Delay: longTime, Blocking: true, Reason: "tried"}}
 				}
 				return s
@@ -172,7 +173,8 @@ func (t *trial) raceCancels(how canceler) {
 					t.cancel(nil)
 					return
 				}
-				if t.advance(); inTime {
+				t.advance()
+				if inTime {
 					won.Add(1)
 					lag += step
 				} else {
@@ -203,10 +205,12 @@ func (t *trial) raceCancel(how canceler, dice *rand.Rand, lag time.Duration) (in
 	}
 	backoff.Sleep(t.ctx, lag)
 	err = t.persist(t.producer, func(ctx context.Context, tx *sql.Tx) (err error) {
-		if inTime, err = how(ctx, tx, m.ID); err != nil {
+		inTime, err = how(ctx, tx, m.ID)
+		if err != nil {
 			return err
 		}
-		if backoff.Sleep(ctx, time.Duration(dice.IntN(3))*time.Millisecond); dice.IntN(5) == 0 {
+		backoff.Sleep(ctx, time.Duration(dice.IntN(3))*time.Millisecond)
+		if dice.IntN(5) == 0 {
 			return errUndone
 		}
 		return nil

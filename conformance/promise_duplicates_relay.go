@@ -78,7 +78,8 @@ var outageInMidBatch = Scenario{
 			awaitSettled()
 			began := time.Now()
 			r.stop()
-			if judged = time.Since(began) < 2*grace || t.stats().LanesHeld == 0 || grace > t.target.Patience; !judged {
+			judged = time.Since(began) < 2*grace || t.stats().LanesHeld == 0 || grace > t.target.Patience
+			if !judged {
 				claims := eventsOf[relay.Claimed](r)
 				t.release(dialect.Lease{Owner: r.name, Epoch: claims[len(claims)-1].Epoch})
 			}

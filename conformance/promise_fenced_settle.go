@@ -63,7 +63,8 @@ func (t *trial) claimedBefore(step int, name string, settlement func(rows []dial
 	early := false // the claim returned before the settle resumed
 	steps := 0
 	db := t.adopt(sqlhook.Open(t.open(), sqlhook.Hooks{Before: func(sqlhook.Statement) error {
-		if steps++; steps != step {
+		steps++
+		if steps != step {
 			return nil
 		}
 		go func() {

@@ -133,7 +133,8 @@ var invariantUnderRaces = Scenario{
 				team[i] = o
 				working.Go(func() {
 					for range t.size(60, 30) {
-						if o.err = o.act(); o.err != nil {
+						o.err = o.act()
+						if o.err != nil {
 							return
 						}
 					}

@@ -80,7 +80,8 @@ var crashingMessage = Scenario{
 			if hung.seen() == crashes {
 				break // the message is dead, and this relay publishes the rest
 			}
-			if r.kill(); crashes == 0 && !t.showsOwners() {
+			r.kill()
+			if crashes == 0 && !t.showsOwners() {
 				t.omit("the search for a crashing message, since the engine's polls do not set Candidate.Owned")
 				return
 			}

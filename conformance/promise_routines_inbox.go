@@ -96,7 +96,8 @@ var routineInboxAtOnce = Scenario{
 				tx := t.beginTx(box.DB())
 				fresh, err := routines.Record(t.ctx, tx, "consumer", id)
 				t.must(err, "call the inbox's routine")
-				if end = tx.Rollback; round%3 == 1 && fresh {
+				end = tx.Rollback
+				if round%3 == 1 && fresh {
 					end = tx.Commit
 					news.Add(1)
 				}

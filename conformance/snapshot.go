@@ -70,7 +70,8 @@ func (t *trial) beginAt(db *sql.DB, level sql.IsolationLevel) (*sql.Tx, error) {
 	if err == nil || level != sql.LevelSerializable {
 		return tx, err
 	}
-	if tx, err = db.BeginTx(t.ctx, nil); err != nil {
+	tx, err = db.BeginTx(t.ctx, nil)
+	if err != nil {
 		return nil, err
 	}
 	if _, err := tx.ExecContext(t.ctx, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"); err != nil {

@@ -134,7 +134,8 @@ func (t *trial) keepDropping(what string, retries *int, try func(context.Context
 	err := try(ctx)
 	for ; unserved(t.target.Dialect, err) && *retries > 0; *retries-- {
 		time.Sleep(time.Second)
-		if err = try(ctx); err != nil && classOf(t.target.Dialect, err) == dialect.Missing {
+		err = try(ctx)
+		if err != nil && classOf(t.target.Dialect, err) == dialect.Missing {
 			return // an earlier try worked, but its answer was lost
 		}
 	}

@@ -271,7 +271,8 @@ func (t Target) withDefaults() (Target, error) {
 	}
 	if t.Seed == 0 {
 		var err error
-		if t.Seed, err = scenario.Seed(); err != nil {
+		t.Seed, err = scenario.Seed()
+		if err != nil {
 			return t, fmt.Errorf("conformance: %w", err)
 		}
 	}

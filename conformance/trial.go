@@ -168,7 +168,8 @@ func (t *trial) setUp(s *Scenario) {
 	t.tables = tables
 	t.use(db)
 	t.migrate(t.box)
-	if t.withRoutines = s.routines || slices.Contains(s.Needs, Routines); t.withRoutines {
+	t.withRoutines = s.routines || slices.Contains(s.Needs, Routines)
+	if t.withRoutines {
 		t.installRoutines()
 	}
 	if t.target.As != nil {

@@ -38,14 +38,16 @@ func LookUp(ctx context.Context, tx any, statement string, args ...any) (n sql.N
 	case interface {
 		QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 	}:
-		if err = tx.QueryRowContext(ctx, statement, args...).Scan(&n.V); errors.Is(err, sql.ErrNoRows) {
+		err = tx.QueryRowContext(ctx, statement, args...).Scan(&n.V)
+		if errors.Is(err, sql.ErrNoRows) {
 			return n, nil
 		}
 	case interface {
 		QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 	}:
 		var rows *sql.Rows
-		if rows, err = tx.QueryContext(ctx, statement, args...); err != nil {
+		rows, err = tx.QueryContext(ctx, statement, args...)
+		if err != nil {
 			return n, err
 		}
 		defer func() { _ = rows.Close() }()

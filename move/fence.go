@@ -50,7 +50,8 @@ func (m *mover) cut(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if m.from.LastSeq, err = get(ctx, m.from, m.from.db.LastSeq); err != nil {
+	m.from.LastSeq, err = get(ctx, m.from, m.from.db.LastSeq)
+	if err != nil {
 		return err
 	}
 	m.from.Cut = &marks

@@ -61,10 +61,12 @@ func newMover(from, to *outbox.Outbox, cfg Config) (m *mover, err error) {
 		return nil, &outbox.InvalidError{Field: "source and target", Reason: "are required"}
 	}
 	m = new(mover)
-	if m.cfg, err = cfg.withDefaults(to); err != nil {
+	m.cfg, err = cfg.withDefaults(to)
+	if err != nil {
 		return nil, err
 	}
-	if m.from, err = newSide("source", from, m.cfg); err != nil {
+	m.from, err = newSide("source", from, m.cfg)
+	if err != nil {
 		return nil, err
 	}
 	m.to, err = newSide("target", to, m.cfg)
@@ -148,7 +150,8 @@ func (m *mover) run(ctx context.Context) error {
 		case to.Phase == filling:
 			err = m.steps(ctx, Opening, m.awaitLeases, m.awaitRelays, m.catchUp, m.each(to, to.db.Unfence), m.openLanes, to.enter(open))
 		default:
-			if err = m.forward(ctx); err == nil {
+			err = m.forward(ctx)
+			if err == nil {
 				err = m.steps(ctx, Closing, m.refuseProducers, m.catchUp, from.hold(dialect.MovedTo+from.Name), to.enter(arrived))
 			}
 		}

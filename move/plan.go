@@ -146,7 +146,8 @@ func (m *mover) plan(ctx context.Context) (report Report, err error) {
 	if err := m.steps(ctx, Checking, func(ctx context.Context) error { return m.from.do(ctx, m.from.box.Check) }, m.unhidden, m.checkTarget); err != nil {
 		return report, err
 	}
-	if report.Controls, _, err = m.checkRules(ctx); err != nil {
+	report.Controls, _, err = m.checkRules(ctx)
+	if err != nil {
 		return report, err
 	}
 	check, err := get(ctx, m.to, m.to.db.Checker)

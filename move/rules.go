@@ -63,7 +63,8 @@ func (m *mover) checkRules(ctx context.Context) (inForce int64, some bool, err e
 func (m *mover) admitRules(ctx context.Context) error {
 	to := m.to
 	inForce, some, err := m.checkRules(ctx)
-	if to.Report.Controls = inForce; !some || err != nil {
+	to.Report.Controls = inForce
+	if !some || err != nil {
 		return err
 	}
 	if _, ok, err := to.rules(ctx); ok || err != nil {

@@ -147,7 +147,8 @@ func (s *side) overLimit(ctx context.Context, err error) bool {
 func (s *side) fit(ctx context.Context, op func(context.Context) error) (fitted bool, err error) {
 	err = s.do(ctx, func(ctx context.Context) error {
 		err := op(ctx)
-		if fitted = !s.overLimit(ctx, err); !fitted {
+		fitted = !s.overLimit(ctx, err)
+		if !fitted {
 			return nil
 		}
 		return err
@@ -195,7 +196,8 @@ func (s *side) write(ctx context.Context, change dialect.Change) error {
 
 // apply is one attempt of write.
 func (s *side) apply(ctx context.Context, change dialect.Change) (err error) {
-	if change.State, err = json.Marshal(s.state); err != nil {
+	change.State, err = json.Marshal(s.state)
+	if err != nil {
 		return err
 	}
 	return s.db.Write(ctx, change)
@@ -232,7 +234,8 @@ func (s *side) save(ctx context.Context) error { return s.write(ctx, dialect.Cha
 // enter returns a step that stores a phase.
 func (s *side) enter(p phase) step {
 	return func(ctx context.Context) error {
-		if s.Phase = p; p == idle {
+		s.Phase = p
+		if p == idle {
 			s.state = state{Self: s.Self}
 		}
 		return s.save(ctx)

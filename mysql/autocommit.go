@@ -20,7 +20,8 @@ func session(ctx context.Context, db dialect.DB) (c *sql.Conn, back func(), err 
 	case interface {
 		Conn(ctx context.Context) (*sql.Conn, error)
 	}:
-		if c, err = db.Conn(ctx); err != nil {
+		c, err = db.Conn(ctx)
+		if err != nil {
 			return nil, nil, err
 		}
 		return c, func() { _ = c.Close() }, nil
@@ -84,7 +85,8 @@ func lastInsertID(ctx context.Context, e executor, statement string, args ...any
 func writeOne(ctx context.Context, db dialect.DB, statement string, args ...any) (found bool, err error) {
 	var id int64
 	ran, err := withoutTx(ctx, db, func(c *sql.Conn) (ended bool, err error) {
-		if id, err = lastInsertID(ctx, c, statement, args...); err != nil || id == 0 {
+		id, err = lastInsertID(ctx, c, statement, args...)
+		if err != nil || id == 0 {
 			return false, err // a transaction may be open
 		}
 		if id%2 == 0 {

@@ -52,7 +52,8 @@ func (s *store) definition(ctx context.Context, tx *sql.Tx) (create string, err 
 		_, err := sqlstore.QueryRow(ctx, tx, []any{new(string), &create}, s.sql.newest)
 		return err
 	}
-	if err = show(tx); err == nil && !strings.Contains(create, " ENGINE=") {
+	err = show(tx)
+	if err == nil && !strings.Contains(create, " ENGINE=") {
 		err = inDDLMode(ctx, tx, tableWait, show) // modes such as ANSI hide the options
 	}
 	return create, err

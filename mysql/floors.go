@@ -85,7 +85,8 @@ func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, look, owner 
 	}
 	ready, rows := make(map[int]bool), 0
 	for _, l := range list {
-		if autocommit = autocommit || l.autocommit; l.lane < 0 {
+		autocommit = autocommit || l.autocommit
+		if l.lane < 0 {
 			lanes = append(lanes, dialect.Candidate{Lane: l.lane, Epoch: l.epoch})
 		} else if !l.served.Valid {
 			ready[l.lane] = true
@@ -140,7 +141,8 @@ func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floor
 	if err != nil {
 		return dialect.Horizon{}, err
 	}
-	if h.Oldest = min(added, there); h.Oldest == 0 {
+	h.Oldest = min(added, there)
+	if h.Oldest == 0 {
 		h.Oldest = max(added, there)
 	}
 	h.Running, h.Begun = began.Microseconds(), (monotonic() + insertWait).Microseconds()

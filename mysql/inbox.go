@@ -45,11 +45,13 @@ func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, i
 	fresh := make([]bool, len(ids))
 	var rest []string
 	for i, recorded := range old {
-		if fresh[i] = !recorded; fresh[i] {
+		fresh[i] = !recorded
+		if fresh[i] {
 			rest = append(rest, ids[i])
 		}
 	}
-	if err = s.insertIDs(ctx, tx, consumer, rest); isDuplicate(err) { // the snapshot lacks a recent commit
+	err = s.insertIDs(ctx, tx, consumer, rest)
+	if isDuplicate(err) { // the snapshot lacks a recent commit
 		return sqlstore.RecordEach(ctx, s, tx, consumer, ids)
 	}
 	return fresh, err

@@ -37,7 +37,8 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 		}
 		found.Identity = s.identity(st)
 		diagnose.Judge(&st.Facts, &found)
-		if s.Inspected(found.Version); !st.Usable() {
+		s.Inspected(found.Version)
+		if !st.Usable() {
 			return nil
 		}
 		if err := s.foreignKeys(ctx, tx, st, &found); err != nil {

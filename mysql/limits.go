@@ -68,7 +68,8 @@ func (f fitting) Connect(ctx context.Context) (driver.Conn, error) {
 		return nil, err
 	}
 	var ok bool
-	if c.driverConn, ok = inner.(driverConn); !ok || c.config == nil {
+	c.driverConn, ok = inner.(driverConn)
+	if !ok || c.config == nil {
 		return inner, nil
 	}
 	return c, nil
@@ -105,7 +106,8 @@ func (c *fitted) fit(ctx context.Context, timeout time.Duration) error {
 			return fmt.Errorf("%w: %w", driver.ErrBadConn, err) // none of the caller's statements was sent
 		}
 	}
-	if c.timeout = timeout; c.limits.read {
+	c.timeout = timeout
+	if c.limits.read {
 		c.config.ReadTimeout = max(readTimeout, timeout+margin)
 	}
 	return nil

@@ -75,7 +75,8 @@ func lockMigration(ctx context.Context, tx *sql.Tx, wait time.Duration) (free fu
 func (s *store) migrate(ctx context.Context, tx *sql.Tx, found standing) (applied []int, err error) {
 	work, err := s.plan(ctx, tx, found)
 	if err == nil && work.Meta != nil { // the columns' defaults decide which version the row has, so plan again
-		if err = s.restoreMeta(ctx, tx, work.Meta); err == nil {
+		err = s.restoreMeta(ctx, tx, work.Meta)
+		if err == nil {
 			found, err = s.standing(ctx, tx)
 		}
 		if err == nil {

@@ -99,7 +99,8 @@ func newConnector(config *mysql.Config, source login.Source) (driver.Connector, 
 		if source == nil {
 			return nil
 		}
-		if c.Passwd, err = source.Within(ctx, c.Timeout); err != nil {
+		c.Passwd, err = source.Within(ctx, c.Timeout)
+		if err != nil {
 			return classError{err, dialect.Transient}
 		}
 		return nil

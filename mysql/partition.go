@@ -172,13 +172,15 @@ func (s *store) KeepPartitions(ctx context.Context, db dialect.DB, olderThan tim
 	}
 	err = s.alter(ctx, db, 1, time.Second, func(tx *sql.Tx) error {
 		// Read the partitions again under the lock.
-		if parts, err = s.partitions(ctx, tx, olderThan); err != nil || len(parts) == 0 {
+		parts, err = s.partitions(ctx, tx, olderThan)
+		if err != nil || len(parts) == 0 {
 			return err
 		}
 		dropping := s.dropOld(ctx, tx, parts, &kept)
 		return errors.Join(dropping, s.makeDays(ctx, tx, parts, &kept))
 	})
-	if kept.Denied = isDenied(err); kept.Denied || errors.Is(err, errMigrating) { // not permitted, or another process is doing it
+	kept.Denied = isDenied(err)
+	if kept.Denied || errors.Is(err, errMigrating) { // not permitted, or another process is doing it
 		return kept, nil
 	}
 	return kept, err

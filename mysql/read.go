@@ -21,12 +21,14 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 		u.rows = slices.Grow(u.rows, min(limit.Rows, maxRows))
 	}
 	err := read(ctx, db, func(tx *sql.Tx) (err error) {
-		if after, err = floorHere(ctx, tx, after, limit.Server); err != nil {
+		after, err = floorHere(ctx, tx, after, limit.Server)
+		if err != nil {
 			return err
 		}
 		few := false
 		if !backlog && len(limit.Except) == 0 {
-			if few, err = s.fewReady(ctx, tx, after); err != nil {
+			few, err = s.fewReady(ctx, tx, after)
+			if err != nil {
 				return err
 			}
 		}
@@ -126,7 +128,8 @@ func dueFilter(limit dialect.Limit) *sqlstore.Where {
 	var topics []any
 	room := listBytes
 	for _, topic := range limit.Paused {
-		if room -= len(topic); room < 0 {
+		room -= len(topic)
+		if room < 0 {
 			break
 		}
 		topics = append(topics, []byte(topic))
@@ -138,7 +141,8 @@ func dueFilter(limit dialect.Limit) *sqlstore.Where {
 	var pairs []any
 	room = listBytes
 	for _, paused := range limit.PausedTypes {
-		if room -= len(paused.Topic) + len(paused.Type); room < 0 {
+		room -= len(paused.Topic) + len(paused.Type)
+		if room < 0 {
 			break
 		}
 		pairs = append(pairs, []byte(paused.Topic), []byte(paused.Type))

@@ -132,7 +132,8 @@ func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duratio
 	}
 	fence := leased(lanes)
 	ok, err := inTx(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
-		if settled, err = sqlstore.Query(ctx, tx, sqlstore.One[int], s.sql.fenceRound.With(fence), fence.After()...); err != nil || len(settled) == 0 {
+		settled, err = sqlstore.Query(ctx, tx, sqlstore.One[int], s.sql.fenceRound.With(fence), fence.After()...)
+		if err != nil || len(settled) == 0 {
 			return false, err
 		}
 		if err := optional.GuardOf(ctx).Run(ctx, tx); err != nil {

@@ -76,7 +76,8 @@ func (s *store) rehearse(ctx context.Context, tx *sql.Tx, grants []grant) error 
 		return err
 	}
 	for _, statement := range grantAll(grants, name) {
-		if err = sqlstore.Exec(ctx, tx, statement); err != nil {
+		err = sqlstore.Exec(ctx, tx, statement)
+		if err != nil {
 			break
 		}
 	}

@@ -118,7 +118,8 @@ func (s *store) readMeta(ctx context.Context, tx *sql.Tx, st *standing) error {
 	if m.Serves < sqlstore.Required || m.Version < m.Serves {
 		m.Version = m.Serves
 	}
-	if m.HasID = len(st.id) > 0; found {
+	m.HasID = len(st.id) > 0
+	if found {
 		st.Row = &m
 	}
 	if isMissing(err) { // a user's table has the name

@@ -136,7 +136,8 @@ func (u *unpacker) add(p *packedRow) (size int64, err error) {
 	case p.missing != nil:
 		u.missing = append(u.missing, len(u.rows)-1)
 		sizes := number(p.missing)
-		if size = sizes % (1 << 24); !row.Blocked {
+		size = sizes % (1 << 24)
+		if !row.Blocked {
 			size += sizes >> 24
 		}
 	case p.headers == nil:

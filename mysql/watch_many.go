@@ -67,7 +67,8 @@ func (w *watch) Look(ctx context.Context, outboxes []dialect.Tables) (work []int
 			return nil, err
 		}
 		for _, r := range results {
-			if w.readings[outboxes[r.i]] = (reading{now, r.work || r.soon}); r.work {
+			w.readings[outboxes[r.i]] = (reading{now, r.work || r.soon})
+			if r.work {
 				work = append(work, r.i)
 			}
 		}
@@ -79,7 +80,8 @@ func (w *watch) Look(ctx context.Context, outboxes []dialect.Tables) (work []int
 func (w *watch) commitTimes(ctx context.Context, outboxes []dialect.Tables) (commits map[[2]string]int64, now int64, err error) {
 	var schemas, tables []any
 	for _, t := range outboxes {
-		if schemas = append(schemas, t.Schema); !slices.Contains(tables, any(t.Prefix)) {
+		schemas = append(schemas, t.Schema)
+		if !slices.Contains(tables, any(t.Prefix)) {
 			tables = append(tables, t.Prefix, t.Prefix+"_parked")
 		}
 	}

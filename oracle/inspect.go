@@ -40,7 +40,8 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 	if st.standby() {
 		found.Problemf("the database accepts no writes (its role is %s): connect to the primary", st.role)
 	}
-	if diagnose.Judge(&st.Facts, &found); !st.Usable() {
+	diagnose.Judge(&st.Facts, &found)
+	if !st.Usable() {
 		return found.Inspection, nil
 	}
 	s.inspectIndexes(st, &found)

@@ -34,7 +34,8 @@ func (s *store) Claim(ctx context.Context, db dialect.DB, lane int, owner string
 		if err != nil || !ok {
 			return false, err
 		}
-		if ok, err = sqlstore.QueryRow(ctx, tx, []any{&epoch}, s.sql.free, lane, raw(owner)); err != nil || !ok {
+		ok, err = sqlstore.QueryRow(ctx, tx, []any{&epoch}, s.sql.free, lane, raw(owner))
+		if err != nil || !ok {
 			return false, err
 		}
 		return true, sqlstore.Exec(ctx, tx, s.sql.own, raw(owner), micros(ttl), lane)

@@ -26,7 +26,8 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 	var st standing
 	var work diagnose.Work
 	err = read(ctx, db, func(tx *sql.Tx) (err error) {
-		if err = s.readStanding(ctx, tx, &st); err == nil {
+		err = s.readStanding(ctx, tx, &st)
+		if err == nil {
 			work, err = st.PlanIn(ctx, tx, st.moved(s.bare("{name:move}")))
 		}
 		return err
@@ -74,7 +75,8 @@ func (s *store) repair(ctx context.Context, db dialect.DB, work diagnose.Work) (
 		_, err = s.apply(ctx, db, version)
 	}
 	if err == nil && work.ID {
-		if err = s.make(ctx, db, s.sql.restoreID); isDenied(err) {
+		err = s.make(ctx, db, s.sql.restoreID)
+		if isDenied(err) {
 			return nil // the table's owner can restore the id later
 		}
 	}

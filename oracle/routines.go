@@ -135,7 +135,8 @@ func (s *store) compileError(ctx context.Context, tx *sql.Tx, name string) error
 func (s *store) alterRoutines(ctx context.Context, db dialect.DB, names []string, do func(*sql.Tx) error) (err error) {
 	for range len(names) + 1 {
 		// The name exists (1, 955), or no longer does (4043).
-		if err = s.write(ctx, db, do); !hasCode(err, 1, 955, 4043) && (engine{}).Classify(err) != dialect.Conflict {
+		err = s.write(ctx, db, do)
+		if !hasCode(err, 1, 955, 4043) && (engine{}).Classify(err) != dialect.Conflict {
 			break
 		}
 	}

@@ -29,7 +29,8 @@ func (s *store) statementsOf(version int) (list []string) {
 		}
 	}
 	for part := range strings.SplitSeq(b.String(), ";\n") {
-		if part = strings.TrimSpace(part); part != "" {
+		part = strings.TrimSpace(part)
+		if part != "" {
 			list = append(list, s.name(part))
 		}
 	}
@@ -97,7 +98,8 @@ func (s *store) readStanding(ctx context.Context, tx *sql.Tx, st *standing) erro
 	err := s.standingNames(ctx, tx, st)
 	// Another process may be migrating, so read the tables after meta. Trust an empty meta only if it is read after them too.
 	for try := 0; try < 2 && err == nil && st.Has("{meta}") && st.Row == nil; try++ {
-		if err = s.standingMeta(ctx, tx, st); err == nil {
+		err = s.standingMeta(ctx, tx, st)
+		if err == nil {
 			err = s.standingTables(ctx, tx, st)
 		}
 	}
@@ -134,7 +136,8 @@ func (s *store) standingMeta(ctx context.Context, tx *sql.Tx, st *standing) erro
 		return err
 	}
 	_, err = sqlstore.QueryRow(ctx, tx, []any{&st.id}, s.sql.id)
-	if st.IDColumn = err == nil; err != nil && !hasCode(err, 904) {
+	st.IDColumn = err == nil
+	if err != nil && !hasCode(err, 904) {
 		return err
 	}
 	if m.Serves >= sqlstore.Required {
@@ -142,7 +145,8 @@ func (s *store) standingMeta(ctx context.Context, tx *sql.Tx, st *standing) erro
 			return err
 		}
 	}
-	if m.Version, m.HasID = max(m.Serves, m.Version), len(st.id) > 0; found {
+	m.Version, m.HasID = max(m.Serves, m.Version), len(st.id) > 0
+	if found {
 		st.Row = &m
 	}
 	return nil

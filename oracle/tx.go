@@ -28,7 +28,8 @@ func (engine) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*s
 	if !t.guarded {
 		ctx = context.WithoutCancel(ctx)
 	}
-	if t.tx, err = db.BeginTx(ctx, opts); err != nil {
+	t.tx, err = db.BeginTx(ctx, opts)
+	if err != nil {
 		release()
 		return nil, nil, err
 	}

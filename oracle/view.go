@@ -57,7 +57,8 @@ func (s *store) ViewContent(ctx context.Context, db dialect.DB, id [16]byte, pay
 	}
 	err = read(ctx, db, func(tx *sql.Tx) error {
 		for _, statement := range statements {
-			if found, err = sqlstore.QueryRow(ctx, tx, into, statement, id[:]); found || err != nil {
+			found, err = sqlstore.QueryRow(ctx, tx, into, statement, id[:])
+			if found || err != nil {
 				break
 			}
 		}

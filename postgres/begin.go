@@ -29,17 +29,20 @@ func Begin(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (tx pgx.Tx, own
 		return nil, nil, err
 	}
 	t := &ownTx{ctx: ctx}
-	if t.conn, err = db.Conn(ctx); err != nil {
+	t.conn, err = db.Conn(ctx)
+	if err != nil {
 		return nil, nil, err
 	}
 	// Package sql does not touch a connection that is taken and has no transaction of its own.
 	var conn *pgx.Conn
-	if err = t.conn.Raw(func(driven any) (err error) {
-		if conn, err = native(driven); err != nil {
+	err = t.conn.Raw(func(driven any) (err error) {
+		conn, err = native(driven)
+		if err != nil {
 			err = fmt.Errorf("a handler with a pgx.Tx needs PostgreSQL, in tests too: %w", err)
 		}
 		return err
-	}); err == nil {
+	})
+	if err == nil {
 		t.tx, err = conn.BeginTx(ctx, options)
 	}
 	if err != nil {
@@ -70,7 +73,8 @@ func txOptions(opts *sql.TxOptions) (options pgx.TxOptions, err error) {
 	if !known {
 		return options, fmt.Errorf("%w: PostgreSQL has no isolation level %v", errors.ErrUnsupported, opts.Isolation)
 	}
-	if options.IsoLevel = level; opts.ReadOnly {
+	options.IsoLevel = level
+	if opts.ReadOnly {
 		options.AccessMode = pgx.ReadOnly
 	}
 	return options, nil

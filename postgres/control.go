@@ -58,7 +58,8 @@ func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from i
 // Unshelve implements [dialect.Controller] with one fenced statement.
 func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease, shelf, limit int) (moved int, ok bool, err error) {
 	ok, err = inTx(ctx, db, func(tx *sql.Tx) (held bool, err error) {
-		if err = run(ctx, tx, s.sql.unshelveSettings); err == nil {
+		err = run(ctx, tx, s.sql.unshelveSettings)
+		if err == nil {
 			_, err = query1(ctx, tx, []any{&moved, &held}, s.sql.unshelve,
 				lease.Lane, lease.Owner, lease.Epoch, limit, shelfStart(shelf), shelfStart(shelf+1))
 		}

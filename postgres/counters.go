@@ -60,7 +60,8 @@ func (s *store) raiseCounters(ctx context.Context, db dialect.DB) error {
 	for _, c := range counters(sqlstore.Newest, highestSeqSQL) {
 		var r reading
 		_, err := migrating(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
-			if r, err = s.read(ctx, tx, c); err != nil || !r.behind() {
+			r, err = s.read(ctx, tx, c)
+			if err != nil || !r.behind() {
 				return true, err
 			}
 			return true, s.raise(ctx, tx, c, r.harmful() && c.column == "seq")

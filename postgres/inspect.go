@@ -51,7 +51,8 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (_ dialect.Inspectio
 	in := inspector{store: s, db: db, session: session}
 	in.Server, in.Schema = "PostgreSQL "+session.version, s.tables.Schema
 	in.settings()
-	if err = in.driver(ctx); err == nil {
+	err = in.driver(ctx)
+	if err == nil {
 		err = in.tables(ctx)
 	}
 	return in.Inspection, err
@@ -109,7 +110,8 @@ func (in *inspector) driver(ctx context.Context) error {
 
 func (in *inspector) tables(ctx context.Context) (err error) {
 	on := in.store.on(in.db)
-	if in.found, err = in.store.standing(ctx, on); err != nil {
+	in.found, err = in.store.standing(ctx, on)
+	if err != nil {
 		return err
 	}
 	in.Version = in.found.Meta().Version

@@ -29,7 +29,8 @@ type readCommitted struct {
 func isolated[T any](ctx context.Context, db readCommitted, statement func(*sql.Tx) (T, error)) (T, error) {
 	var result, zero T
 	_, err := inTx(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
-		if err = run(ctx, tx, idleTimeoutSQL); err == nil && db.first != nil {
+		err = run(ctx, tx, idleTimeoutSQL)
+		if err == nil && db.first != nil {
 			err = db.first(ctx, tx)
 		}
 		if err == nil {

@@ -24,7 +24,8 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 			if err != nil {
 				return false, err
 			}
-			switch work, err = st.PlanIn(ctx, tx, s.moved); {
+			work, err = st.PlanIn(ctx, tx, s.moved)
+			switch {
 			case err == nil && first && work.Repairs():
 				return true, s.repair(ctx, tx, work)
 			case err != nil, len(work.Steps) == 0:

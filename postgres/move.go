@@ -58,7 +58,8 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 
 		LastSeq: func(ctx context.Context) (last int64, err error) {
 			var sequence string
-			if _, err = query1(ctx, db, []any{&sequence}, "SELECT pg_get_serial_sequence($1::text, 'seq')", s.name("{ready}")); err == nil {
+			_, err = query1(ctx, db, []any{&sequence}, "SELECT pg_get_serial_sequence($1::text, 'seq')", s.name("{ready}"))
+			if err == nil {
 				_, err = query1(ctx, db, []any{&last}, "SELECT last_value - (NOT is_called)::int FROM "+sequence)
 			}
 			return last, err

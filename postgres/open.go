@@ -114,7 +114,8 @@ func InTx(ctx context.Context, conn *pgx.Conn, do func(tx pgx.Tx, last dialect.T
 	sent := conn.SendBatch(ctx, &last.batch)
 	var tag pgconn.CommandTag
 	for _, explain := range last.explain {
-		if tag, err = sent.Exec(); err != nil {
+		tag, err = sent.Exec()
+		if err != nil {
 			_ = sent.Close() // the first error is the one to report
 			return explain(hint(err))
 		}

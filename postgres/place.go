@@ -49,7 +49,8 @@ func (s *store) locate(ctx context.Context, on querier) (place, error) {
 			path = append(path, r.schema)
 		}
 	}
-	if p.alone = len(path) <= 1; len(path) == 0 {
+	p.alone = len(path) <= 1
+	if len(path) == 0 {
 		return p, err
 	}
 	hasOutbox := func(schema string) bool {
@@ -122,7 +123,8 @@ func (p place) taken(from int) (list []diagnose.Taken) {
 		begun := false
 		for _, table := range sqlstore.TableNames[i] {
 			r := p.get(table)
-			if begun = begun || r != nil; r == nil {
+			begun = begun || r != nil
+			if r == nil {
 				r = p.in("", table)
 			}
 			if r != nil && !r.temporary && (!r.table || !p.ours(r, table)) {

@@ -133,7 +133,8 @@ func lookUp(ctx context.Context, tx dialect.Tx, query string, args ...any) (n sq
 		n, err = dialect.LookUp(ctx, tx, query, args...)
 		return n, hint(err)
 	}
-	if err = native.tx.QueryRow(ctx, query, args...).Scan(&n.V); errors.Is(err, pgx.ErrNoRows) {
+	err = native.tx.QueryRow(ctx, query, args...).Scan(&n.V)
+	if errors.Is(err, pgx.ErrNoRows) {
 		return n, nil
 	}
 	n.Valid = err == nil

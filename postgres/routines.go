@@ -133,7 +133,8 @@ func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c optional.RoutineC
 		value, _ := text.Value() // a string or nil
 		list += args.add(value) + ", "
 	}
-	if list += args.add(c.Argument()); c.Bytes {
+	list += args.add(c.Argument())
+	if c.Bytes {
 		name, list = "enqueue_bytes", list+"::bytea"
 	}
 	for _, option := range c.Options() {

@@ -68,14 +68,16 @@ type standing struct {
 // standing reads the state of the schema.
 func (s *store) standing(ctx context.Context, on querier) (st standing, err error) {
 	st.Facts = diagnose.New(s.tables.Lanes, s.name)
-	if st.place, err = s.locate(ctx, on); err != nil {
+	st.place, err = s.locate(ctx, on)
+	if err != nil {
 		return st, err
 	}
 	if err := s.readMeta(ctx, on, &st); err != nil {
 		return st, err
 	}
 	if st.Row != nil && slices.ContainsFunc(tablesOf(st.Row.Version), func(table string) bool { return st.get(table) == nil }) {
-		if st.place, err = s.locate(ctx, on); err != nil { // a step may have committed between the two reads
+		st.place, err = s.locate(ctx, on)
+		if err != nil { // a step may have committed between the two reads
 			return st, err
 		}
 	}
@@ -119,7 +121,8 @@ func (s *store) readMeta(ctx context.Context, on querier, st *standing) error {
 	st.IDColumn = slices.Contains(strings.Split(meta.columns, ","), "outbox_id")
 	var m diagnose.Meta
 	found, err := query1(ctx, on, []any{&m.Version, &m.Serves, &m.Lanes, &st.id}, text)
-	if m.HasID = st.id != ""; found {
+	m.HasID = st.id != ""
+	if found {
 		st.Row = &m
 	}
 	return err

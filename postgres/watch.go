@@ -106,7 +106,8 @@ func (w *watch) numbers(ctx context.Context, text string, args ...any) ([]int, e
 	}
 	var list []int
 	_, err := inTx(ctx, w.looks.Session, func(tx *sql.Tx) (_ bool, err error) {
-		if err = run(ctx, tx, watchSettingsSQL, true); err == nil {
+		err = run(ctx, tx, watchSettingsSQL, true)
+		if err == nil {
 			list, err = query(ctx, tx, sqlstore.One[int], text, args...)
 		}
 		return true, err

@@ -69,7 +69,8 @@ func parse(name string) (source, error) {
 		uri, _, _ := strings.Cut(name, "#")
 		uri, query, _ = strings.Cut(uri, "?")
 		var err error
-		if path, err = pathOfURI(uri); err != nil {
+		path, err = pathOfURI(uri)
+		if err != nil {
 			return source{}, err
 		}
 	}
@@ -108,7 +109,8 @@ var knownOptions = strings.Fields(`cache immutable mode modeof nolock psow vfs
 func pathOfURI(uri string) (string, error) {
 	path := strings.TrimPrefix(uri, "file:")
 	if rest, ok := strings.CutPrefix(path, "//"); ok {
-		if path = strings.TrimPrefix(rest, "localhost"); !strings.HasPrefix(path, "/") {
+		path = strings.TrimPrefix(rest, "localhost")
+		if !strings.HasPrefix(path, "/") {
 			return "", errors.New("sqlite: the URI names a host: write file:relative/path.db or file:///absolute/path.db")
 		}
 	}

@@ -57,7 +57,8 @@ func (s *store) Release(ctx context.Context, db dialect.DB, lease dialect.Lease)
 // the lease is lost, the fence matches no row and f does not run.
 func (s *store) fenced(ctx context.Context, db dialect.DB, lease dialect.Lease, f func(tx *sql.Tx) error) (ok bool, err error) {
 	err = s.write(ctx, db, func(tx *sql.Tx) (err error) {
-		if ok, err = fence(ctx, tx, s.sql.fence, lease); err != nil || !ok {
+		ok, err = fence(ctx, tx, s.sql.fence, lease)
+		if err != nil || !ok {
 			return err
 		}
 		return f(tx)

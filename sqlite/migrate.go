@@ -26,7 +26,8 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 		if err := sqlstore.Exec(ctx, tx, s.sql.lockSchema); err != nil {
 			return err
 		}
-		if p, err = s.plan(ctx, tx); err != nil { // another process may have been faster
+		p, err = s.plan(ctx, tx)
+		if err != nil { // another process may have been faster
 			return err
 		}
 		if err := s.repair(ctx, tx, p); err != nil {
@@ -61,7 +62,8 @@ func (s *store) plan(ctx context.Context, tx *sql.Tx) (p plan, err error) {
 	if err == nil {
 		p.Work, err = st.PlanIn(ctx, tx, s.moved)
 	}
-	if p.idColumn = st.IDColumn; err == nil && st.Usable() {
+	p.idColumn = st.IDColumn
+	if err == nil && st.Usable() {
 		p.counter, err = s.counter(ctx, tx, allRows)
 	}
 	return p, err
@@ -73,7 +75,8 @@ func (s *store) repair(ctx context.Context, tx *sql.Tx, p plan) (err error) {
 		err = sqlstore.Exec(ctx, tx, s.sql.restoreLanes)
 	}
 	if m := p.Meta; err == nil && m != nil {
-		if err = sqlstore.Exec(ctx, tx, s.sql.restoreMeta, m.Serves); err == nil && m.Version > m.Serves {
+		err = sqlstore.Exec(ctx, tx, s.sql.restoreMeta, m.Serves)
+		if err == nil && m.Version > m.Serves {
 			err = sqlstore.Exec(ctx, tx, s.sql.restoreStep, m.Version)
 		}
 	}

@@ -66,7 +66,8 @@ func (s *store) readPacked(ctx context.Context, db sqlstore.Querier, lane int, a
 			return false, err
 		}
 		p.fields, p.ids, p.payloads = fields.V, ids, payload
-		if ok = complete && p.whole(); ok {
+		ok = complete && p.whole()
+		if ok {
 			rows, err = p.rows(lane, limit)
 		}
 		return false, err
@@ -121,7 +122,8 @@ func (p *packed) rows(lane int, limit dialect.Limit) ([]dialect.Row, error) {
 		var numbers [6]int64
 		for i := range numbers {
 			var err error
-			if numbers[i], err = strconv.ParseInt(p.field(), 10, 64); err != nil {
+			numbers[i], err = strconv.ParseInt(p.field(), 10, 64)
+			if err != nil {
 				return nil, err
 			}
 		}

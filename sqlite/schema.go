@@ -133,7 +133,8 @@ func (s *store) readMeta(ctx context.Context, q sqlstore.Querier, st *standing) 
 	wanted := map[string]any{"version": &m.Serves, "lanes": &m.Lanes, "step": &step, "outbox_id": &st.id}
 	into := make([]any, len(columns))
 	for i, name := range columns {
-		if into[i] = wanted[name]; into[i] == nil {
+		into[i] = wanted[name]
+		if into[i] == nil {
 			into[i] = new(any)
 		}
 	}

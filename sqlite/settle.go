@@ -116,7 +116,8 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 func (s *store) settle(one *settlement) {
 	group := s.settlements.take(one)
 	group = slices.DeleteFunc(group, func(one *settlement) bool {
-		if one.err = one.ctx.Err(); one.err != nil {
+		one.err = one.ctx.Err()
+		if one.err != nil {
 			close(one.done) // nobody waits for it any more
 		}
 		return one.err != nil
@@ -148,7 +149,8 @@ func (s *store) settleTogether(ctx context.Context, db dialect.DB, group []*sett
 	}
 	return s.transaction(together, db, func(tx *sql.Tx) (err error) {
 		for _, one := range group {
-			if one.ok, err = s.settleOne(together, tx, one); err != nil {
+			one.ok, err = s.settleOne(together, tx, one)
+			if err != nil {
 				return err
 			}
 		}

@@ -40,7 +40,8 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 		if len(fresh) == 0 {
 			return nil
 		}
-		if moved, err = affected(tx.ExecContext(ctx, s.sql.surface, list(fresh))); err != nil {
+		moved, err = affected(tx.ExecContext(ctx, s.sql.surface, list(fresh)))
+		if err != nil {
 			return err
 		}
 		_, err = tx.ExecContext(ctx, s.sql.deleteParked, lease.Lane, list(fresh))

@@ -69,7 +69,8 @@ func begin(ctx context.Context, db dialect.DB) (tx *sql.Tx, end func(), err erro
 	if err != nil {
 		return nil, nil, err
 	}
-	if tx, err = beginOn(ctx, conn); err != nil {
+	tx, err = beginOn(ctx, conn)
+	if err != nil {
 		_ = conn.Close()
 		return nil, nil, err
 	}
@@ -99,7 +100,8 @@ func beginOn(ctx context.Context, conn *sql.Conn) (*sql.Tx, error) {
 	// An attempt may overrun its timeout, or fail at once.
 	for left := patience - attemptTimeout; left > 0 && patient.Err() == nil && (Dialect{}).Classify(err) == dialect.Conflict; left -= attemptTimeout {
 		if left < attemptTimeout {
-			if err = setBusyTimeout(ctx, conn, left); err != nil {
+			err = setBusyTimeout(ctx, conn, left)
+			if err != nil {
 				break
 			}
 		}

@@ -42,7 +42,8 @@ func (s *store) ViewContent(ctx context.Context, db dialect.DB, id [16]byte, pay
 	if errors.Is(err, sql.ErrNoRows) {
 		return c, false, nil
 	}
-	if c.Size = size.V; payload && size.Valid && size.V == 0 {
+	c.Size = size.V
+	if payload && size.Valid && size.V == 0 {
 		c.Payload = []byte{} // the driver may read an empty blob as nil
 	}
 	return c, err == nil, err

@@ -96,7 +96,8 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 			return cmp.Or(err, errUnlisted)
 		}
 		found.Server, found.Problems = v.name(), v.problems()
-		if _, found.Schema, err = s.who(ctx, tx); err != nil {
+		_, found.Schema, err = s.who(ctx, tx)
+		if err != nil {
 			return err
 		}
 		own, err := s.placed(ctx, tx)
@@ -108,12 +109,14 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 			return err
 		}
 		found.Identity = st.identity
-		if diagnose.Judge(&st.Facts, &found); !st.Usable() {
+		diagnose.Judge(&st.Facts, &found)
+		if !st.Usable() {
 			return nil
 		}
 		if own != s {
 			hidden, err := s.hidden(ctx, tx, own)
-			if found.Problems = append(found.Problems, hidden...); err != nil {
+			found.Problems = append(found.Problems, hidden...)
+			if err != nil {
 				return err
 			}
 		}

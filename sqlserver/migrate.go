@@ -21,10 +21,12 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 		var step int
 		var restored bool
 		err := write(ctx, db, func(tx *sql.Tx) (err error) {
-			if s, work, err = s.plan(ctx, tx); err != nil {
+			s, work, err = s.plan(ctx, tx)
+			if err != nil {
 				return err
 			}
-			switch restored = first && (work.Lanes || work.Meta != nil); {
+			restored = first && (work.Lanes || work.Meta != nil)
+			switch {
 			case restored:
 				return s.restore(ctx, tx, work)
 			case len(work.Steps) > 0:
@@ -50,7 +52,8 @@ func (s *store) plan(ctx context.Context, tx *sql.Tx) (own *store, work diagnose
 	if err := s.lock(ctx, tx); err != nil {
 		return s, work, err
 	}
-	if own, err = s.placed(ctx, tx); err != nil {
+	own, err = s.placed(ctx, tx)
+	if err != nil {
 		return s, work, err
 	}
 	st, err := own.standing(ctx, tx)

@@ -60,7 +60,8 @@ func Open(dsn string) (*sql.DB, error) {
 	}
 	size := adopt(&config)
 	c := connector{config: config}
-	if c.password, c.token, err = secrets(&config); err != nil {
+	c.password, c.token, err = secrets(&config)
+	if err != nil {
 		return nil, err
 	}
 	db := sql.OpenDB(c)

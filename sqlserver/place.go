@@ -23,7 +23,8 @@ func (s *store) placed(ctx context.Context, tx *sql.Tx) (*store, error) {
 	}
 	tables := s.tables
 	var err error
-	if _, tables.Schema, err = s.who(ctx, tx); err != nil {
+	_, tables.Schema, err = s.who(ctx, tx)
+	if err != nil {
 		return nil, err
 	}
 	own := s.own.Load()

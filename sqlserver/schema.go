@@ -52,7 +52,8 @@ func (s *store) standing(ctx context.Context, tx *sql.Tx) (st standing, err erro
 	}
 	if st.Has("{meta}") {
 		st.IDColumn = slices.Contains(st.objects["{meta}"].columns, "outbox_id")
-		if st.Row, st.identity, err = s.readMeta(ctx, tx); err == nil && !st.Usable() {
+		st.Row, st.identity, err = s.readMeta(ctx, tx)
+		if err == nil && !st.Usable() {
 			err = s.readTables(ctx, tx, &st) // a step may have committed between the two reads
 		}
 		if err != nil {
@@ -75,7 +76,8 @@ func (s *store) standing(ctx context.Context, tx *sql.Tx) (st standing, err erro
 
 // readTables reads which tables exist, and which of their names belong to something else.
 func (s *store) readTables(ctx context.Context, tx *sql.Tx, st *standing) (err error) {
-	if st.objects, err = s.objects(ctx, tx); err == nil && len(st.objects) < len(everyTable) {
+	st.objects, err = s.objects(ctx, tx)
+	if err == nil && len(st.objects) < len(everyTable) {
 		st.blind, err = s.blind(ctx, tx)
 	}
 	st.Taken = nil

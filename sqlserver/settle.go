@@ -77,7 +77,8 @@ func lists[T any](rows []T, encode func([]T) mssql.NVarCharMax) iter.Seq[mssql.N
 // keysOf returns the keys whose parked rows a settlement changes.
 func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) (keys []int64, err error) {
 	if ready := slices.Concat(sqlstore.Refs(t.Failed), t.Hold); len(ready) > 0 {
-		if keys, err = sqlstore.Query(ctx, tx, sqlstore.One[int64], s.sql.keysOfReady, entries(ready), number(lane)); err != nil {
+		keys, err = sqlstore.Query(ctx, tx, sqlstore.One[int64], s.sql.keysOfReady, entries(ready), number(lane))
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -49,7 +49,8 @@ func newTransaction(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*t
 	outliving, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stopGrace := context.AfterFunc(ctx, func() { time.AfterFunc(replyGrace, cancel) })
 	t := &transaction{ctx: ctx, ended: make(chan struct{}), release: func() { release(); stopGrace(); cancel() }}
-	if t.tx, err = db.BeginTx(timedOut{outliving}, opts); err != nil { //nolint:contextcheck // it wraps outliving
+	t.tx, err = db.BeginTx(timedOut{outliving}, opts)
+	if err != nil { //nolint:contextcheck // it wraps outliving
 		t.release()
 		return nil, callersError(ctx, err)
 	}

@@ -48,7 +48,8 @@ func changeOf(action string, q url.Values) (c *change, err error) {
 	case outbox.ActionPause:
 		c.Title = "Pause " + name + " until it is resumed"
 		c.Effect = "Relays stop with their next poll. The messages spend no attempts, and hold back the newer ones of their keys."
-		if c.span, err = durationOf("duration", q.Get("for")); c.span > 0 {
+		c.span, err = durationOf("duration", q.Get("for"))
+		if c.span > 0 {
 			c.Title, c.flags = "Pause "+name+" for "+age(c.span), " --for "+c.span.String()
 		}
 	case outbox.ActionResume:
@@ -71,7 +72,8 @@ func changeOf(action string, q url.Values) (c *change, err error) {
 			c.Title, c.Effect = "Lift the longest age of "+name, "Messages still expire by their own deadlines. Those that have expired stay so."
 			break
 		}
-		if c.span, err = durationOf("age", q.Get("after")); err == nil && c.span < time.Second {
+		c.span, err = durationOf("age", q.Get("after"))
+		if err == nil && c.span < time.Second {
 			err = unreadable("age", "Give at least one second, for example 10m.")
 		}
 		c.Title, c.flags = "Let "+name+" expire after "+age(c.span), " --after "+c.span.String()
@@ -82,7 +84,8 @@ func changeOf(action string, q url.Values) (c *change, err error) {
 }
 
 func (c *change) setRate(text string) (err error) {
-	if c.rate, err = statusreport.ParseRate(strings.ReplaceAll(text, " ", "")); err != nil {
+	c.rate, err = statusreport.ParseRate(strings.ReplaceAll(text, " ", ""))
+	if err != nil {
 		return unreadable("rate", "Give a number of messages above 0, for example 50/s, 100/m or 1000/h. To send nothing, pause.")
 	}
 	c.flags = " --rate " + statusreport.Rate(c.rate)

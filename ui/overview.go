@@ -219,7 +219,8 @@ func owners(lanes []dialect.LaneState) (list []owner, rows []laneRow) {
 			o.Expired++
 		}
 		if state == "held" {
-			if o.Running++; o.Running == 1 || l.Left < o.Shortest {
+			o.Running++
+			if o.Running == 1 || l.Left < o.Shortest {
 				o.Shortest = l.Left
 			}
 		}

@@ -88,7 +88,8 @@ func (p *Page) parked(w http.ResponseWriter, r *http.Request) error {
 		data.Next = &data.Messages[defaultRows-1]
 	}
 	if p.viewer != nil && len(list) == 0 && after == 0 {
-		if data.Elsewhere, err = p.elsewhere(r.Context(), s.IDs); err != nil {
+		data.Elsewhere, err = p.elsewhere(r.Context(), s.IDs)
+		if err != nil {
 			return err
 		}
 	}
@@ -184,7 +185,8 @@ func (p *Page) message(w http.ResponseWriter, r *http.Request) error {
 		data.EditCommand = p.editCommand(m.ID)
 	}
 	headers := make(map[string]string)
-	if data.Erased = outbox.IsErased(m.Headers); data.Erased {
+	data.Erased = outbox.IsErased(m.Headers)
+	if data.Erased {
 		data.Requeueable = false
 	} else if err := json.Unmarshal([]byte(m.Headers), &headers); err != nil {
 		data.Odd = text.Clip(m.Headers, 4096)
@@ -229,7 +231,8 @@ func (p *Page) audit(w http.ResponseWriter, r *http.Request) error {
 		data.Notes = result.Notes
 	}
 	if data.Kept {
-		if data.Actions, err = p.box.Audit(r.Context(), before, defaultRows+1); err != nil {
+		data.Actions, err = p.box.Audit(r.Context(), before, defaultRows+1)
+		if err != nil {
 			return err
 		}
 	}

@@ -92,7 +92,8 @@ func unreadable(field, advice string) error {
 
 // durationOf parses a field that holds a duration above 0. An empty field gives 0.
 func durationOf(field, text string) (time.Duration, error) {
-	if text = strings.ReplaceAll(text, " ", ""); text == "" {
+	text = strings.ReplaceAll(text, " ", "")
+	if text == "" {
 		return 0, nil
 	}
 	d, err := time.ParseDuration(text)

@@ -136,7 +136,8 @@ func (p *Page) take(ctx context.Context) (sample, error) {
 		return sample{}, err
 	}
 	taken := sample{stats: stats, limit: limit}
-	if taken.waits, err = p.box.Waits(ctx); err != nil {
+	taken.waits, err = p.box.Waits(ctx)
+	if err != nil {
 		return sample{}, err
 	}
 	taken.oldest = p.oldest(ctx, taken)

@@ -123,7 +123,8 @@ func (s *Shop) overview(w http.ResponseWriter, r *http.Request) {
 		return cmp.Or(statusreport.Compare(a.Condition, b.Condition), strings.Compare(a.Name, b.Name))
 	})
 	data.Matching, data.After = len(rows), int(min(after, int64(len(rows))))
-	if data.Rows = rows[data.After:]; len(data.Rows) > shopRows {
+	data.Rows = rows[data.After:]
+	if len(data.Rows) > shopRows {
 		data.Rows, data.Next = data.Rows[:shopRows], data.After+shopRows
 	}
 	s.render(w, r, http.StatusOK, "shop", "All outboxes", data)

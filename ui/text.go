@@ -153,7 +153,8 @@ func payloadOf(b []byte, show bool) payload {
 			return p
 		}
 	}
-	if p.Cut = len(b) > maxShown; p.Cut {
+	p.Cut = len(b) > maxShown
+	if p.Cut {
 		b = b[:maxShown]
 		for range utf8.UTFMax - 1 { // drop a truncated character
 			if r, size := utf8.DecodeLastRune(b); r == utf8.RuneError && size == 1 {

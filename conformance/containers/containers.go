@@ -126,7 +126,8 @@ func startContainerOnce(ctx context.Context, daemon *client.Client, name, ref st
 	if err := awaitAnswer(ctx, e, s.DSN, s.exited); err != nil {
 		return nil, err
 	}
-	if s.Version, err = serverVersion(ctx, e, s.DSN); err != nil {
+	s.Version, err = serverVersion(ctx, e, s.DSN)
+	if err != nil {
 		return nil, err
 	}
 	return s, nil

@@ -46,7 +46,8 @@ func (s *Size) Of(most int) int {
 func (s *Size) Shrink(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if n = max(1, n/4); s.most == 0 || n < s.most {
+	n = max(1, n/4)
+	if s.most == 0 || n < s.most {
 		s.most = n
 	}
 	s.fitted = 0
@@ -66,7 +67,8 @@ func (s *Size) Fit(n int) {
 	if s.most == 0 || n < s.most {
 		return
 	}
-	if s.fitted++; s.fitted == growAfter {
+	s.fitted++
+	if s.fitted == growAfter {
 		s.most, s.fitted = 2*s.most, 0
 	}
 }

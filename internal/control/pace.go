@@ -32,7 +32,8 @@ func Book(ctx context.Context, c dialect.Controller, db dialect.DB, shelf int, l
 		at = booked
 	}
 	e.Number = at.Add(length).UnixMicro()
-	if ok, err = c.Swap(ctx, db, old, e); !ok {
+	ok, err = c.Swap(ctx, db, old, e)
+	if !ok {
 		at = now()
 	}
 	return at, ok, err

@@ -76,7 +76,8 @@ func (c *Change) Discard(ctx context.Context, db dialect.DB, limit int, move fun
 	return c.run(ctx, db, limit, func(tx *sql.Tx, lane int, rows []Chosen) (keys []int64, err error) {
 		var refs []dialect.Ref
 		for _, r := range rows {
-			if refs = append(refs, r.Ref); r.Key.Valid {
+			refs = append(refs, r.Ref)
+			if r.Key.Valid {
 				keys = append(keys, r.Key.V)
 			}
 		}

@@ -28,7 +28,8 @@ func RecordAll(ctx context.Context, s dialect.Store, tx dialect.Tx, consumer str
 func RecordEach(ctx context.Context, in dialect.Inbox, tx dialect.Tx, consumer string, ids []string) (fresh []bool, err error) {
 	fresh = make([]bool, len(ids))
 	for i, id := range ids {
-		if fresh[i], err = in.Record(ctx, tx, consumer, id); err != nil {
+		fresh[i], err = in.Record(ctx, tx, consumer, id)
+		if err != nil {
 			return nil, err
 		}
 	}

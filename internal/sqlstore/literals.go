@@ -7,7 +7,8 @@ import "strings"
 func ExpandLiterals(text string, expand func(string) string) string {
 	parts := strings.Split(text, "'")
 	for i, part := range parts {
-		if parts[i] = expand(part); i%2 == 1 {
+		parts[i] = expand(part)
+		if i%2 == 1 {
 			parts[i] = strings.ReplaceAll(parts[i], "'", "''")
 		}
 	}

@@ -32,7 +32,8 @@ const lookKept = 256
 
 // Look runs the query for outboxes.
 func (l *Looks) Look(ctx context.Context, outboxes []dialect.Tables) (work []int, err error) {
-	if l.calls++; l.prepared == nil {
+	l.calls++
+	if l.prepared == nil {
 		l.prepared = make(map[dialect.Tables]*look)
 	}
 	for first, old := range l.prepared {
@@ -44,7 +45,8 @@ func (l *Looks) Look(ctx context.Context, outboxes []dialect.Tables) (work []int
 	statement := l.prepared[outboxes[0]]
 	if statement == nil {
 		statement = &look{outboxes: slices.Clone(outboxes)}
-		if statement.Stmt, err = l.Session.PrepareContext(ctx, l.Render(outboxes)); err != nil {
+		statement.Stmt, err = l.Session.PrepareContext(ctx, l.Render(outboxes))
+		if err != nil {
 			return nil, err
 		}
 		l.prepared[outboxes[0]] = statement

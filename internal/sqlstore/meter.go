@@ -11,7 +11,8 @@ func Across(do func(), read func() (int64, error)) (int64, error) {
 			do()
 		}
 		var err error
-		if at[i], err = read(); err != nil {
+		at[i], err = read()
+		if err != nil {
 			return 0, err
 		}
 	}

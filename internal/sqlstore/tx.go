@@ -76,7 +76,8 @@ type Writer func(ctx context.Context, db dialect.DB, do func(*sql.Tx) (bool, err
 func ChooseAndChange[T any](ctx context.Context, db dialect.DB, inTx Writer, choose func(*sql.Tx) ([]T, error), change func(*sql.Tx, []T) error) (int, error) {
 	var rows []T
 	_, err := inTx(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
-		if rows, err = choose(tx); err != nil || len(rows) == 0 {
+		rows, err = choose(tx)
+		if err != nil || len(rows) == 0 {
 			return false, err
 		}
 		return true, change(tx, rows)

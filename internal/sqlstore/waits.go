@@ -34,7 +34,8 @@ func LaneWaits(ctx context.Context, db dialect.DB, read Reader, lanes, ofLane, f
 		if err != nil || len(list) == 0 {
 			return err
 		}
-		if waits, err = Query(ctx, tx, WaitColumns, first); err != nil {
+		waits, err = Query(ctx, tx, WaitColumns, first)
+		if err != nil {
 			return err
 		}
 		for _, lane := range list {

@@ -27,10 +27,12 @@ type Controls struct {
 // ReadControls reads the controls of o, and decides which of its waits they explain. If there is no control and
 // no shelved message, it reads nothing else.
 func ReadControls(ctx context.Context, o *outbox.Outbox, s outbox.Stats, waits Waits) (c Controls, err error) {
-	if c.List, err = o.Controls(ctx); err != nil || len(c.List) == 0 && s.Shelved == 0 {
+	c.List, err = o.Controls(ctx)
+	if err != nil || len(c.List) == 0 && s.Shelved == 0 {
 		return c, err
 	}
-	if c.Obedience, err = o.Obedience(ctx); err != nil {
+	c.Obedience, err = o.Obedience(ctx)
+	if err != nil {
 		return c, err
 	}
 	served := isServed(ctx, o, c.Unaware)
@@ -154,7 +156,8 @@ func ParseRate(s string) (perSecond float64, _ error) {
 	if err != nil || math.IsNaN(n) || known != hasUnit {
 		return 0, errors.New("give a rate such as 50, 0.5, 50/s, 100/m or 1000/h")
 	}
-	if perSecond = n / max(seconds, 1); perSecond <= 0 {
+	perSecond = n / max(seconds, 1)
+	if perSecond <= 0 {
 		return 0, errors.New("give a rate above 0; outbox pause sends nothing, and outbox pace --off lifts a limit")
 	}
 	return perSecond, nil

@@ -50,7 +50,8 @@ func Ask[T any](ctx context.Context, s *Server, timeout time.Duration, read func
 	if err := s.check(ctx, timeout); err != nil {
 		return answer, err
 	}
-	if answer, err = Within(ctx, timeout, read); err != nil {
+	answer, err = Within(ctx, timeout, read)
+	if err != nil {
 		s.suspect.Store(true)
 	}
 	return answer, err

@@ -36,7 +36,8 @@ type Config struct {
 func (c Config) withDefaults() (Config, error) {
 	var errs []error
 	duration := func(name string, v *time.Duration, def, least time.Duration) {
-		if *v = cmp.Or(*v, def); *v < least {
+		*v = cmp.Or(*v, def)
+		if *v < least {
 			errs = append(errs, fmt.Errorf("%s is %v: give at least %v", name, *v, least))
 		}
 	}
@@ -213,7 +214,8 @@ func (t *Tail) receive(ctx context.Context, conn *pgconn.PgConn, r *reader) erro
 			return fmt.Errorf("read the log: %w", pgconn.ErrorResponseToPgError(msg))
 		case *pgproto3.CopyData:
 			var woken bool
-			if woken, answer, err = r.take(msg.Data); err != nil {
+			woken, answer, err = r.take(msg.Data)
+			if err != nil {
 				return fmt.Errorf("read the log: %w", err)
 			}
 			if woken {
@@ -326,7 +328,8 @@ func (t *Tail) watch(ctx context.Context, slot string, r *reader) error {
 			if !errors.Is(err, sql.ErrNoRows) { // a slot that is gone ends the stream
 				t.cfg.Observe(Unwatched{Err: err})
 			}
-			if failures++; failures == maxUnwatched {
+			failures++
+			if failures == maxUnwatched {
 				return fmt.Errorf("watch the slot: %w", err)
 			}
 		}

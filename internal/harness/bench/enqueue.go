@@ -183,7 +183,8 @@ func (r *run) statements(ctx context.Context, ours trial.Ours, loop *trial.Loop)
 	var c counter
 	through := c.tap(r.db)
 	defer through.Close() //nolint:errcheck // this closes only the tap's connections
-	if ours.Outbox, err = onPool(ours.Outbox, through); err != nil {
+	ours.Outbox, err = onPool(ours.Outbox, through)
+	if err != nil {
 		return err
 	}
 	loop = &trial.Loop{Dialect: loop.Dialect, Base: loop.Base, Tables: loop.Tables, Begin: ours.Pool(), Business: loop.Business}

@@ -32,10 +32,12 @@ func used() (u usage, ok bool) {
 	if err != nil {
 		return u, false
 	}
-	if u.busy, u.all, ok = processors(string(text)); !ok {
+	u.busy, u.all, ok = processors(string(text))
+	if !ok {
 		return u, false
 	}
-	if u.own, ok = processTime(); !ok {
+	u.own, ok = processTime()
+	if !ok {
 		return u, false
 	}
 	if text, err := os.ReadFile("/proc/diskstats"); err == nil {

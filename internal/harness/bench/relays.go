@@ -90,7 +90,8 @@ func (r *run) warmDrainRate(n int, start starter) probe {
 			if err := drain(ctx); err != nil {
 				return err
 			}
-			if letGo, err = r.hold(ctx, g.outbox); err != nil {
+			letGo, err = r.hold(ctx, g.outbox)
+			if err != nil {
 				return err
 			}
 			return drain(ctx)

@@ -78,7 +78,8 @@ func (f fleet) on(ctx context.Context, r *run, o *outbox.Outbox) (_ *rig, err er
 	for i := range cmp.Or(f.relays, 1) {
 		own := o
 		if !f.shared {
-			if own, err = r.again(ctx, o, i+1); err != nil {
+			own, err = r.again(ctx, o, i+1)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -127,7 +127,8 @@ func start(ctx context.Context, target Target, opts Options) (_ *run, err error)
 			r.close()
 		}
 	}()
-	if r.db, err = r.pool(ctx, 0); err != nil {
+	r.db, err = r.pool(ctx, 0)
+	if err != nil {
 		return nil, err
 	}
 	values, notDurable := baseline.Read(ctx, r.db, r.base.Settings)

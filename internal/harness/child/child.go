@@ -121,7 +121,8 @@ func (p *Process) During(ctx context.Context) (context.Context, context.CancelCa
 // Wait waits for the process to end. Unless it has succeeded or Kill was called, Wait returns an error
 // with the exit status and the log.
 func (p *Process) Wait() error {
-	if <-p.done; p.err == nil || p.killed.Load() {
+	<-p.done
+	if p.err == nil || p.killed.Load() {
 		return nil
 	}
 	return p.failure("failed")

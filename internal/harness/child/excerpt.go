@@ -20,7 +20,8 @@ type excerpt struct {
 func (e *excerpt) Write(p []byte) (int, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.text = append(e.text, p...); len(e.text) > 2*kept {
+	e.text = append(e.text, p...)
+	if len(e.text) > 2*kept {
 		e.text, e.cut = slices.Delete(e.text, kept, len(e.text)-kept), true
 	}
 	return len(p), nil

@@ -120,7 +120,8 @@ func check(e evidence) Report {
 	committed := checkBusiness(e, &r)
 	published := checkFile(e.file, e.moved, committed, &r)
 	checkEffects(e.effects, committed, published, &r)
-	if r.Left = e.left.Ready + e.left.Scheduled + e.left.Retry + e.left.Held + e.left.Dead; r.Left > 0 {
+	r.Left = e.left.Ready + e.left.Scheduled + e.left.Retry + e.left.Held + e.left.Dead
+	if r.Left > 0 {
 		r.broken("the outbox is empty in the end: %d messages are left, %d of them dead", r.Left, e.left.Dead)
 	}
 	return r
@@ -241,10 +242,12 @@ func parse(line []byte) (e event, epoch, sequence int64, err error) {
 	if err := uuid.Validate(e.ID); err != nil {
 		return e, 0, 0, fmt.Errorf("id: %w", err)
 	}
-	if epoch, err = strconv.ParseInt(e.Epoch, 10, 64); err != nil {
+	epoch, err = strconv.ParseInt(e.Epoch, 10, 64)
+	if err != nil {
 		return e, 0, 0, fmt.Errorf("epoch: %w", err)
 	}
-	if sequence, err = strconv.ParseInt(e.Sequence, 10, 64); err != nil {
+	sequence, err = strconv.ParseInt(e.Sequence, 10, 64)
+	if err != nil {
 		return e, 0, 0, fmt.Errorf("sequence: %w", err)
 	}
 	if sequence < 1 {

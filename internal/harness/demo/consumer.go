@@ -71,10 +71,12 @@ func (s *fileSource) Receive(ctx context.Context, sink receive.Sink) error {
 		for line := range bytes.Lines(lines) {
 			batch = append(batch, receive.Delivery{Body: line})
 		}
-		if s.err = cmp.Or(copyErr, err, sink.Store(ctx, batch)); s.err != nil {
+		s.err = cmp.Or(copyErr, err, sink.Store(ctx, batch))
+		if s.err != nil {
 			return s.err
 		}
-		if at, seen = at+int64(len(lines)), seen+len(batch); !s.rewound && seen >= s.Orders*perOrder/2 {
+		at, seen = at+int64(len(lines)), seen+len(batch)
+		if !s.rewound && seen >= s.Orders*perOrder/2 {
 			s.say("the consumer loses its place and begins again at the start of the file")
 			s.rewound, at, last = true, 0, false
 		}

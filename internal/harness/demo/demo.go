@@ -84,7 +84,8 @@ const patience = time.Minute
 // could not finish. Run cleans up its tables, files and processes, even if ctx ends.
 func Run(ctx context.Context, cfg Config) (_ Report, err error) {
 	d := &demo{Config: cfg, started: time.Now()}
-	if d.folder, err = os.MkdirTemp("", "outbox-demo-"); err != nil {
+	d.folder, err = os.MkdirTemp("", "outbox-demo-")
+	if err != nil {
 		return Report{}, err
 	}
 	defer func() { err = errors.Join(err, d.removeFolder()) }()
@@ -160,10 +161,12 @@ func (d *demo) bind(farDSN string) error {
 		return o, nil
 	}
 	var err error
-	if d.shop, err = bind(d.dsn, d.prefix); err != nil {
+	d.shop, err = bind(d.dsn, d.prefix)
+	if err != nil {
 		return err
 	}
-	if d.far, err = bind(farDSN, d.prefix+"_in"); err != nil {
+	d.far, err = bind(farDSN, d.prefix+"_in")
+	if err != nil {
 		return errors.Join(err, d.shop.DB().Close())
 	}
 	return nil

@@ -41,7 +41,8 @@ func (s *shopDemo) move(ctx context.Context, v *service) (MoveReport, error) {
 	err = from.shop.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
 		return from.change(ctx, tx, planned{order: 1, fate: rollsBack})
 	})
-	if r.Refused = errors.Is(err, outbox.ErrMoved); !r.Refused && !errors.Is(err, errRollsBack) {
+	r.Refused = errors.Is(err, outbox.ErrMoved)
+	if !r.Refused && !errors.Is(err, errRollsBack) {
 		return r, err
 	}
 	v.demo = to

@@ -75,7 +75,8 @@ func (s *shopDemo) story(ctx context.Context, fail context.CancelCauseFunc, writ
 	<-write(1, mover)
 
 	written = write(1, others...)
-	if r.Move, err = s.move(ctx, mover); err != nil {
+	r.Move, err = s.move(ctx, mover)
+	if err != nil {
 		return fmt.Errorf("move %s: %w", mover.name, err)
 	}
 	s.say("%s has moved from %s to %s with %d waiting messages", mover.name, r.Move.From, r.Move.To, r.Move.Waiting)

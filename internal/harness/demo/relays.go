@@ -106,7 +106,8 @@ func (r *relays) killOne(ctx context.Context, name string) (lanes int, err error
 	}
 	p := r.running[i]
 	r.running = slices.Delete(r.running, i, i+1)
-	if p.Kill(); p.ExitCode() == 0 {
+	p.Kill()
+	if p.ExitCode() == 0 {
 		return 0, fmt.Errorf("kill %s: it exited normally instead", name)
 	}
 	r.killed++

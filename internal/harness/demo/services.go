@@ -51,7 +51,8 @@ type shopDemo struct {
 // RunShop ignores cfg.DSN and cfg.Broker.
 func RunShop(ctx context.Context, cfg Config, servers []string) (r ShopReport, err error) {
 	s := &shopDemo{demo: &demo{Config: cfg, started: time.Now()}}
-	if s.folder, err = os.MkdirTemp("", "outbox-demo-"); err != nil {
+	s.folder, err = os.MkdirTemp("", "outbox-demo-")
+	if err != nil {
 		return r, err
 	}
 	defer func() {
@@ -61,7 +62,8 @@ func RunShop(ctx context.Context, cfg Config, servers []string) (r ShopReport, e
 		}
 		err = errors.Join(err, s.removeFolder())
 	}()
-	if err = s.prepare(ctx, servers); err == nil {
+	err = s.prepare(ctx, servers)
+	if err == nil {
 		err = s.play(ctx, &r)
 	}
 	switch {
@@ -133,7 +135,8 @@ func (s *shopDemo) create(ctx context.Context, d *demo, server string, plan []pl
 
 // connect opens d on a server, or else on a file. The consumer's database is always embedded.
 func (s *shopDemo) connect(d *demo, server, file string) error {
-	if d.DSN, d.dsn = server, server; server == "" {
+	d.DSN, d.dsn = server, server
+	if server == "" {
 		d.dsn = d.Embedded(filepath.Join(d.folder, file))
 	}
 	err := d.bind(d.Embedded(filepath.Join(d.folder, "consumer.db")))

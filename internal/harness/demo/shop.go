@@ -206,10 +206,12 @@ func key(order int) string { return fmt.Sprintf("order-%d", order) }
 
 // collect reads the final content of the tables and of the file.
 func (d *demo) collect(ctx context.Context) (e evidence, err error) {
-	if e.file, err = os.ReadFile(d.file()); err != nil && !errors.Is(err, os.ErrNotExist) {
+	e.file, err = os.ReadFile(d.file())
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return e, err
 	}
-	if e.left, err = d.shop.Stats(ctx); err != nil {
+	e.left, err = d.shop.Stats(ctx)
+	if err != nil {
 		return e, err
 	}
 	shop, far := d.shop.DB(), d.far.DB()

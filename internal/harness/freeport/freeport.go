@@ -23,7 +23,8 @@ var claims sync.Map
 func Reserve(ctx context.Context) (port int, err error) {
 	for range 100 {
 		port = low + rand.IntN(high-low)
-		if err = claim(ctx, port); err == nil {
+		err = claim(ctx, port)
+		if err == nil {
 			return port, nil
 		}
 	}

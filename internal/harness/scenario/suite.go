@@ -61,7 +61,8 @@ func (s Suite[S]) Each(ctx context.Context, run func(i int, one S)) {
 		if s.alone(one) {
 			continue
 		}
-		if slots <- struct{}{}; ctx.Err() != nil {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
 			break
 		}
 		running.Go(func() {

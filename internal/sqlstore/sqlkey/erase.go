@@ -42,7 +42,8 @@ func (s *Search) Erase(ctx context.Context) (n Erasure, err error) {
 			erased, err := s.erase(ctx, todo)
 			n.Erased += erased
 			for i := range rows {
-				if seen.note(&rows[i]); rows[i].State == dialect.Dead {
+				seen.note(&rows[i])
+				if rows[i].State == dialect.Dead {
 					dead[rows[i].pos] = true
 				}
 			}
@@ -75,7 +76,8 @@ func (s *Search) Erasable(ctx context.Context) (n Erasure, err error) {
 	seen := make(waiting)
 	err = s.walk(ctx, start, func(rows []Row) error {
 		for i := range rows {
-			if seen.note(&rows[i]); rows[i].table == dialect.DoneTable {
+			seen.note(&rows[i])
+			if rows[i].table == dialect.DoneTable {
 				count(&rows[i])
 			}
 		}

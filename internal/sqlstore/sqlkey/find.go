@@ -17,7 +17,8 @@ func (s *Search) Find(ctx context.Context, limit int) (list []Row, total int, er
 	seen := make(waiting)
 	err = s.walk(ctx, start, func(rows []Row) error {
 		for i := range rows {
-			if seen.note(&rows[i]); rows[i].table == dialect.DoneTable {
+			seen.note(&rows[i])
+			if rows[i].table == dialect.DoneTable {
 				list = append(list, rows[i])
 				total++
 			}

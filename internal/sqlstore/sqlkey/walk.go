@@ -136,7 +136,8 @@ func (s *Search) end(ctx context.Context, p path) (end int64, err error) {
 func (s *Search) step(ctx context.Context, tx *sql.Tx, p path, after, end int64, n int) (edge int64, rows []Row, err error) {
 	rest := s.e.and(p.where, p.column, ">", after)
 	next := fmt.Sprintf(s.e.Limit, s.e.selection(p.table, "t."+p.column, rest)+" ORDER BY t."+p.column, n)
-	if edge, err = s.value(ctx, tx, end, "SELECT "+s.e.number(p.column, "MAX(n."+p.column+")")+" FROM ("+next+") n", rest.args); err != nil {
+	edge, err = s.value(ctx, tx, end, "SELECT "+s.e.number(p.column, "MAX(n."+p.column+")")+" FROM ("+next+") n", rest.args)
+	if err != nil {
 		return 0, nil, err
 	}
 	upTo := "<="

@@ -60,7 +60,8 @@ func (m *Move) Claim(ctx context.Context) error {
 	}
 	if !table {
 		if err := m.e.Alter(ctx, m.db, func(tx *sql.Tx) error { return m.e.exec(ctx, tx, plain(m.e.Create...)...) }); err != nil {
-			if _, table, _, _ = m.state(ctx); !table && m.get(ctx, statement{text: "SELECT 1 FROM {object:move} WHERE 1 = 0"}) == nil {
+			_, table, _, _ = m.state(ctx)
+			if !table && m.get(ctx, statement{text: "SELECT 1 FROM {object:move} WHERE 1 = 0"}) == nil {
 				return fmt.Errorf("%w: the table %s is not ours, and a move needs its name: rename it", err, m.e.expand("{object:move}"))
 			}
 			return err
@@ -68,7 +69,8 @@ func (m *Move) Claim(ctx context.Context) error {
 	}
 	var s statement
 	token := m.e.bind(&s, number, m.token)
-	if s.text = "UPDATE {object:move} SET mover = " + token + " WHERE one = 1"; !row {
+	s.text = "UPDATE {object:move} SET mover = " + token + " WHERE one = 1"
+	if !row {
 		s.text = "INSERT INTO {object:move} (one, pass, mover) VALUES (1, 0, " + token + ")"
 	}
 	return m.e.Write(ctx, m.db, func(tx *sql.Tx) error { return m.e.exec(ctx, tx, s) })

@@ -55,7 +55,8 @@ func (m *Move) Read(ctx context.Context, span dialect.Span, after *dialect.Recor
 	err = m.e.Read(ctx, m.db, func(tx *sql.Tx) error {
 		ranges := m.e.ranges(span, after)
 		if span.Table == dialect.ReadyTable && !m.e.SeqIndex {
-			if ranges, err = m.e.window(ctx, tx, span, after, limit.Rows); err != nil {
+			ranges, err = m.e.window(ctx, tx, span, after, limit.Rows)
+			if err != nil {
 				return err
 			}
 		}

@@ -43,7 +43,8 @@ func (t *Tables) Hold(ctx context.Context, lane int, rows []Row) error {
 func (t *Tables) Restore(ctx context.Context, lane int, rows []Row) (int, error) {
 	var left []Row
 	err := t.inLane(ctx, lane, func(tx *sql.Tx) (err error) {
-		if left, err = t.unrecovered(ctx, tx, rows); err != nil {
+		left, err = t.unrecovered(ctx, tx, rows)
+		if err != nil {
 			return err
 		}
 		// The mark comes first, because it locks the rows against a purge or an erasure.

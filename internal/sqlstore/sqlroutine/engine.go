@@ -54,7 +54,8 @@ func Parse(script string, t dialect.Tables, expand func(string) string) (routine
 		suffix, text, _ := strings.Cut(section, "\n")
 		r := optional.Routine{Name: t.Prefix + "_" + suffix}
 		for statement := range strings.SplitSeq(text, "\n/\n") {
-			if statement = strings.TrimSpace(statement); statement != "" {
+			statement = strings.TrimSpace(statement)
+			if statement != "" {
 				r.Create = append(r.Create, expand(statement))
 			}
 		}

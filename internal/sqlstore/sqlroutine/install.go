@@ -30,7 +30,8 @@ func Install(ctx context.Context, store dialect.Store, db dialect.DB) (done Inst
 	var found []optional.FoundRoutine
 	var outdated []optional.Routine
 	plan := func(tx *sql.Tx) (err error) {
-		if found, err = e.List(ctx, tx); err == nil {
+		found, err = e.List(ctx, tx)
+		if err == nil {
 			outdated, err = outdatedOf(e, found)
 		}
 		return err
@@ -65,11 +66,13 @@ func (i *Installed) write(ctx context.Context, tx *sql.Tx, e optional.Routines, 
 		old := find(found, r.Name)
 		keepsGrants := old >= 0
 		if old >= 0 && e.Replace != nil {
-			if r.Create, keepsGrants, err = e.Replace(ctx, tx, r, found[old]); err != nil {
+			r.Create, keepsGrants, err = e.Replace(ctx, tx, r, found[old])
+			if err != nil {
 				return err
 			}
 		}
-		if statements = append(statements, r.Create...); keepsGrants {
+		statements = append(statements, r.Create...)
+		if keepsGrants {
 			i.Replaced = append(i.Replaced, r.Name)
 		} else {
 			i.Created = append(i.Created, r.Name)

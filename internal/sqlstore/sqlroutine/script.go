@@ -44,7 +44,8 @@ func Script(e optional.Routines, tool string) string {
 		if tool == "golang-migrate" && e.Embed != nil { // it sends the file as one batch
 			statement = e.Embed(statement)
 		}
-		if statement = strings.TrimSuffix(statement, ";") + ";\n"; tool == "goose" {
+		statement = strings.TrimSuffix(statement, ";") + ";\n"
+		if tool == "goose" {
 			statement = "-- +goose StatementBegin\n" + statement + "-- +goose StatementEnd\n"
 		}
 		parts = append(parts, statement)

@@ -50,7 +50,8 @@ func (g guard) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 	c := &guardedConn{socket: l.socket}
 	var ok bool
-	if c.Conn, ok = inner.(Conn); !ok || c.socket == nil {
+	c.Conn, ok = inner.(Conn)
+	if !ok || c.socket == nil {
 		return nil, errors.Join(ErrDriver, inner.Close())
 	}
 	c.watch(ctx)

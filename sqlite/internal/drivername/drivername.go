@@ -31,7 +31,8 @@ var drivers map[string]driver.Driver
 var other driver.Driver
 
 func init() { //nolint:gochecknoinits // it must run between two other inits
-	if other = drivers[name]; other != nil {
+	other = drivers[name]
+	if other != nil {
 		delete(drivers, name)
 	}
 }

@@ -37,7 +37,8 @@ func (f driverFile) paths(dsn string) (source string, paths []string) {
 	_, query, _ := strings.Cut(dsn, "?")
 	for pair := range strings.SplitSeq(query, "&") {
 		name, value, _ := strings.Cut(pair, "=")
-		if name, _ = url.QueryUnescape(name); strings.EqualFold(name, f.option) {
+		name, _ = url.QueryUnescape(name)
+		if strings.EqualFold(name, f.option) {
 			plus, _ := url.PathUnescape(value) // only some drivers read + as a space
 			space, _ := url.QueryUnescape(value)
 			paths = append(paths, plus, space)

@@ -100,7 +100,8 @@ func openRDS(dsn, region string, open func(string, passwordFunc) (*sql.DB, error
 	if err != nil {
 		return nil, err
 	}
-	if l.address, l.user, err = endpoint(); err == nil {
+	l.address, l.user, err = endpoint()
+	if err == nil {
 		err = l.configure(region)
 	}
 	if err != nil {
@@ -132,7 +133,8 @@ func (l *rdsLogin) configure(region string) error {
 	if err != nil {
 		return err
 	}
-	if l.region, l.credentials = cmp.Or(region, cfg.Region), cfg.Credentials; l.region == "" {
+	l.region, l.credentials = cmp.Or(region, cfg.Region), cfg.Credentials
+	if l.region == "" {
 		return errors.New("the region is unknown: add the option aws_region, or set AWS_REGION")
 	}
 	return nil

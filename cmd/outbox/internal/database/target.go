@@ -28,7 +28,8 @@ type Target struct {
 // Flags defines --dsn, --schema, --prefix and --lanes.
 func (t *Target) Flags(fs *flag.FlagSet) {
 	fs.Func("dsn", "the database's `DSN`, for example sqlite:orders.db; prefer OUTBOX_DSN, which the process list does not show", func(s string) error {
-		if t.DSN = TrimDSN(s); t.DSN == "" {
+		t.DSN = TrimDSN(s)
+		if t.DSN == "" {
 			return errors.New("it is empty: give a database, or leave the flag out and set OUTBOX_DSN")
 		}
 		return nil
@@ -138,7 +139,8 @@ func (t *Target) Open(ctx context.Context, p *cli.Process) (*Opened, error) {
 // Examine opens an existing outbox even if it has problems, for commands that report those problems.
 func (t *Target) Examine(ctx context.Context, p *cli.Process) (*Opened, error) {
 	e, err := t.Engine(p)
-	if err = cmp.Or(err, e.exists(t.DSN)); err != nil {
+	err = cmp.Or(err, e.exists(t.DSN))
+	if err != nil {
 		return nil, err
 	}
 	o, err := t.Inspect(ctx, p)
@@ -159,7 +161,8 @@ func (t *Target) Engine(p *cli.Process) (Engine, error) {
 // SetDSN refuses an empty value, because the command would then silently use the environment's DSN.
 func SetDSN(dsn *string) func(string) error {
 	return func(s string) error {
-		if *dsn = TrimDSN(s); *dsn == "" {
+		*dsn = TrimDSN(s)
+		if *dsn == "" {
 			return errors.New("it is empty: give a database")
 		}
 		return nil

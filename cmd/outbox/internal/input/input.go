@@ -132,7 +132,8 @@ func (o *objects) read() (text json.RawMessage, err error) {
 	if !o.array || o.decoder.More() {
 		err = o.decoder.Decode(&text)
 	} else if _, err = o.decoder.Token(); err == nil { // ]
-		if _, err = o.decoder.Token(); err == nil {
+		_, err = o.decoder.Token()
+		if err == nil {
 			err = errors.New("follows the end of the array: give one array, or one object per line")
 		}
 		return nil, err

@@ -47,7 +47,8 @@ type utf16Reader struct {
 func (u *utf16Reader) Read(p []byte) (int, error) {
 	for u.err == nil && u.out.Len() < len(p) && (u.out.Len() == 0 || u.r.Buffered() >= 4) {
 		var c rune
-		if c, u.err = u.char(); u.err == nil {
+		c, u.err = u.char()
+		if u.err == nil {
 			u.out.WriteRune(c)
 		}
 	}
@@ -66,7 +67,8 @@ func (u *utf16Reader) char() (rune, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return 0, err
 	}
-	if c = utf16.DecodeRune(c, low); c == utf8.RuneError {
+	c = utf16.DecodeRune(c, low)
+	if c == utf8.RuneError {
 		return 0, errUTF16
 	}
 	return c, nil

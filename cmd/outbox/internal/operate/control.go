@@ -123,13 +123,15 @@ func (c *controlFlags) run(ctx context.Context, p *cli.Process, adjust func(cont
 // report describes the outbox after a change that was made at the given time.
 func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.Opened, a adjusted, at time.Time) (r scope.Reply, err error) {
 	var now statusreport.Controls
-	if now.List, err = o.Controls(ctx); err != nil {
+	now.List, err = o.Controls(ctx)
+	if err != nil {
 		return r, err
 	}
 	lines, warnings := c.describe(a, now.List), []string{}
 	switch {
 	case c.wait:
-		if now.Obedience, err = awaitRelays(ctx, p, o, at, c.maxWait); err == nil {
+		now.Obedience, err = awaitRelays(ctx, p, o, at, c.maxWait)
+		if err == nil {
 			line := "all running relays obey"
 			if !control.HasRelay(ctx, o.Store(), o.DB()) {
 				line = "no relay is running; one of this release obeys from its start"
@@ -137,7 +139,8 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 			lines = append(lines, line)
 		}
 	case len(now.List) > 0:
-		if now.Obedience, err = obedience(ctx, o, at); len(now.Unaware) > 0 {
+		now.Obedience, err = obedience(ctx, o, at)
+		if len(now.Unaware) > 0 {
 			warnings = append(warnings, statusreport.WillNotObey(now.Unaware))
 		}
 	}
@@ -145,7 +148,8 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 		warnings = append(warnings, statusreport.Doubts(ctx, o.Outbox, c.Scope)...)
 	}
 	for i, warning := range warnings {
-		if warnings[i] = address(o, warning); c.outboxes.IsShop() {
+		warnings[i] = address(o, warning)
+		if c.outboxes.IsShop() {
 			r.State, lines = statusreport.Warning, append(lines, warnings[i])
 		} else {
 			p.Tell("warning: %s\n", warnings[i])
@@ -173,7 +177,8 @@ func (c *controlFlags) describe(a adjusted, list []outbox.Control) []string {
 		covers := statusreport.Covers(one.Scope, c.Scope)
 		switch {
 		case one.Scope == c.Scope:
-			if effects = append(effects, statusreport.Effect(one)); a.resumed != nil && one.Rate > 0 {
+			effects = append(effects, statusreport.Effect(one))
+			if a.resumed != nil && one.Rate > 0 {
 				more = append(more, "the pace stays: to lift it, "+statusreport.Advise("pace --off", one.Scope))
 			}
 		case a.resumed != nil && one.Paused && covers:

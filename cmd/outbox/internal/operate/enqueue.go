@@ -102,7 +102,8 @@ func (e *enqueuer) run(ctx context.Context, p *cli.Process) error {
 		return cli.Usagef("print-ids and json are both set: choose one")
 	}
 	var err error
-	if e.out, err = e.target.Only(ctx, p); err != nil {
+	e.out, err = e.target.Only(ctx, p)
+	if err != nil {
 		return err
 	}
 	defer e.out.Close()
@@ -159,7 +160,8 @@ func (e *enqueuer) read(ctx context.Context, in io.Reader, most int, chunks chan
 	}
 	source, err := input.New(in, 2*payload+128<<10)
 	if err != nil {
-		if c.err = err; !errors.Is(err, io.EOF) {
+		c.err = err
+		if !errors.Is(err, io.EOF) {
 			send(false)
 		}
 		return

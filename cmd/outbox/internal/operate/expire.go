@@ -52,7 +52,8 @@ expire, nor do messages with both a key and a revision.` + controlHelp + scope.C
 			}
 			return c.run(ctx, p, func(ctx context.Context, o *database.Opened, by *outbox.Operator) (a adjusted, err error) {
 				if *off {
-					if a, err = c.lifting(ctx, o, "longest age", func(old outbox.Control) bool { return old.MaxAge > 0 }); err != nil {
+					a, err = c.lifting(ctx, o, "longest age", func(old outbox.Control) bool { return old.MaxAge > 0 })
+					if err != nil {
 						return a, err
 					}
 				}

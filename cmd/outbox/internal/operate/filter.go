@@ -125,7 +125,8 @@ func (f *filterFlags) olderThan(fs *flag.FlagSet) {
 // aboveZero parses a duration. It refuses one of 0 or less, and says what to do instead.
 func aboveZero(value *time.Duration, instead string) func(string) error {
 	return func(s string) (err error) {
-		if *value, err = time.ParseDuration(s); err != nil {
+		*value, err = time.ParseDuration(s)
+		if err != nil {
 			return errors.New("give a duration such as 10m or 2h30m (a day is 24h)")
 		} else if *value <= 0 {
 			return errors.New("give a duration above 0; " + instead)

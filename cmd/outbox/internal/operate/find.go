@@ -325,7 +325,8 @@ func foundOf(id uuid.UUID, m outbox.Standing, c content) foundMessage {
 		Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: c, id: id, standing: m,
 	}
 	if m.State == outbox.Published {
-		if found.Reason = ""; !c.Erased {
+		found.Reason = ""
+		if !c.Erased {
 			found.EarlierFailure = m.Reason
 		}
 	}

@@ -135,7 +135,8 @@ func notCountedInAll(all []scope.Outcome) (string, error) {
 	for _, o := range all {
 		report, _ := o.JSON.(healthReport)
 		for _, n := range report.NotCounted {
-			if sums[n.State] += n.Messages; n.Messages >= report.CountedUpTo {
+			sums[n.State] += n.Messages
+			if n.Messages >= report.CountedUpTo {
 				more[n.State] = " or more"
 			}
 		}
@@ -166,7 +167,8 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 	if err == nil && !controls.PausedAll() {
 		late, err = lateness(ctx, o.Outbox, s, limits.age, consumer)
 	}
-	if err = cmp.Or(err, unread); err != nil && len(problems) == 0 {
+	err = cmp.Or(err, unread)
+	if err != nil && len(problems) == 0 {
 		return scope.Reply{}, err
 	}
 	if consumer.Stall != "" {

@@ -74,7 +74,8 @@ is used beside its original under the same names, or the two count as one outbox
 func partitionFlag(fs *flag.FlagSet) *bool {
 	partition := new(bool)
 	fs.Func("partition-done", "partition the table of done messages by `day`, if the engine supports it", func(s string) error {
-		if *partition = s == "day"; !*partition {
+		*partition = s == "day"
+		if !*partition {
 			return errors.New("use day")
 		}
 		return nil
@@ -114,7 +115,8 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 	}
 	partitioned := false
 	if partition {
-		if partitioned, err = o.PartitionDone(ctx); err != nil {
+		partitioned, err = o.PartitionDone(ctx)
+		if err != nil {
 			return scope.Reply{}, err
 		}
 	}

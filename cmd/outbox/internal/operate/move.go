@@ -62,7 +62,8 @@ overtake one that is not yet forwarded. See docs/porting.md.`,
 			return err
 		})
 		fs.Func("done", "carry the done messages of this last `duration`, or 0 for none; default: all", func(s string) error {
-			if r.cfg.Done = 0; s == "all" {
+			r.cfg.Done = 0
+			if s == "all" {
 				return nil
 			}
 			d, err := time.ParseDuration(s)

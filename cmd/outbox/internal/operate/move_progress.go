@@ -35,7 +35,8 @@ func (s *moveProgress) show(at move.Progress) {
 		text += fmt.Sprintf(" %s: %d of %d rows in all", s.at.Table, s.at.Done, s.at.All)
 	}
 	s.line.Show("%s …", text)
-	if s.stage = at.Stage; !s.line.Visible() && due {
+	s.stage = at.Stage
+	if !s.line.Visible() && due {
 		s.last = time.Now()
 		s.p.Tell("%s\n", text)
 	}

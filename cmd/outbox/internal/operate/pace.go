@@ -42,7 +42,8 @@ their keys. With --config, each outbox gets the whole rate.` + controlHelp + sco
 			}
 			return c.run(ctx, p, func(ctx context.Context, o *database.Opened, by *outbox.Operator) (a adjusted, err error) {
 				if *off {
-					if a, err = c.lifting(ctx, o, "pace", func(old outbox.Control) bool { return old.Rate > 0 }); err != nil {
+					a, err = c.lifting(ctx, o, "pace", func(old outbox.Control) bool { return old.Rate > 0 })
+					if err != nil {
 						return a, err
 					}
 				}

@@ -124,7 +124,8 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 	}
 	r := scope.Reply{JSON: result}
 	if o.Name != "" && len(list) > 0 { // the counts rank the outbox within its shop
-		if r.Condition.Stats, err = o.Stats(ctx); err != nil {
+		r.Condition.Stats, err = o.Stats(ctx)
+		if err != nil {
 			return scope.Reply{}, err
 		}
 	}

@@ -82,7 +82,8 @@ func purge(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.
 	var kept dialect.Partitions
 	if limit == 0 {
 		var err error
-		switch kept, err = o.KeepPartitions(ctx, olderThan); {
+		kept, err = o.KeepPartitions(ctx, olderThan)
+		switch {
 		case batchsize.OverLimit(ctx, box.Store(), err): // deleting rows works in smaller steps
 			p.Tell("the partitions of done are not up to date, so rows are deleted instead: %s\n", cli.Printable(err.Error()))
 		case err != nil && kept.Dropped > 0:

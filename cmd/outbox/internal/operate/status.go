@@ -288,7 +288,8 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	}
 	rows = slices.Concat(rows, relays, consumerRows(consumer, s, o.Flags()))
 	var others string
-	if r.Others, others = o.Neighbors(ctx); others != "" {
+	r.Others, others = o.Neighbors(ctx)
+	if others != "" {
 		rows = append(rows, []string{"other outboxes", others})
 	}
 	for _, one := range controls.List {

@@ -59,10 +59,12 @@ file. --chart draws the results. Neither file contains the DSN.`,
 		fs.StringVar(&b.chart, "chart", "", "draw the results into this SVG `file`")
 		return func(ctx context.Context, p *cli.Process) error {
 			var err error
-			if b.options.Match, err = regexp.Compile(*only); err != nil {
+			b.options.Match, err = regexp.Compile(*only)
+			if err != nil {
 				return cli.Usagef("only is not a regular expression: %w", err)
 			}
-			if b.options.Scale, err = bench.ScaleNamed(*scale); err != nil {
+			b.options.Scale, err = bench.ScaleNamed(*scale)
+			if err != nil {
 				return cli.Usage(err)
 			}
 			switch {
@@ -245,7 +247,8 @@ func (b *benchRun) write(report bench.Report) error {
 	if err != nil {
 		return err
 	}
-	if text, err = bench.Splice(text, report.Engine, section.String()); err != nil {
+	text, err = bench.Splice(text, report.Engine, section.String())
+	if err != nil {
 		return err
 	}
 	return os.WriteFile(b.report, []byte(text), 0o666) //nolint:gosec // as above

@@ -36,7 +36,8 @@ func relayProcess(dsn string) func(ctx context.Context, prefix string, lanes int
 		ended := make(chan error, 1)
 		go func() {
 			defer close(ended)
-			if <-p.Done(); ctx.Err() == nil { // we did not stop it
+			<-p.Done()
+			if ctx.Err() == nil { // we did not stop it
 				ended <- p.Unexpected()
 			}
 		}()
@@ -53,7 +54,8 @@ type relayLog struct {
 // Write implements [io.Writer].
 func (l *relayLog) Write(p []byte) (int, error) {
 	if l.polled != nil {
-		if l.before = append(l.before, p...); bytes.Contains(l.before, []byte("msg=polled")) {
+		l.before = append(l.before, p...)
+		if bytes.Contains(l.before, []byte("msg=polled")) {
 			close(l.polled)
 			*l = relayLog{}
 		}

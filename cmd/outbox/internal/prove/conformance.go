@@ -80,7 +80,8 @@ connection is inconclusive. The command then exits with 4, unless another one fa
 		})
 		return func(ctx context.Context, p *cli.Process) error {
 			var err error
-			if c.match, err = regexp.Compile(*scenario); err != nil {
+			c.match, err = regexp.Compile(*scenario)
+			if err != nil {
 				return cli.Usagef("scenario is not a regular expression: %w", err)
 			}
 			switch {

@@ -86,7 +86,8 @@ triggers.`,
 func showMainJob(ctx context.Context, p *cli.Process, cfg demo.Config, dsns []string, publish string, wholeShop, asJSON bool) error {
 	publish = secret.Trim(publish)
 	if publish == "env" {
-		if publish = p.Getenv("OUTBOX_PUBLISH"); publish == "" {
+		publish = p.Getenv("OUTBOX_PUBLISH")
+		if publish == "" {
 			return cli.Usagef("publish is taken from the environment, but OUTBOX_PUBLISH is not set")
 		}
 	}
@@ -109,7 +110,8 @@ func showMainJob(ctx context.Context, p *cli.Process, cfg demo.Config, dsns []st
 	if cfg.Seed == 0 {
 		cfg.Seed = uint64(rand.Uint32()) + 1
 	}
-	if cfg.Program, err = os.Executable(); err != nil {
+	cfg.Program, err = os.Executable()
+	if err != nil {
 		return err
 	}
 	cfg.Embedded = func(path string) string { return "sqlite:" + path }
@@ -130,12 +132,14 @@ func showMainJob(ctx context.Context, p *cli.Process, cfg demo.Config, dsns []st
 // demoServers returns the DSNs that the values of --dsn stand for.
 func demoServers(p *cli.Process, values []string) (dsns []string, _ error) {
 	for _, dsn := range values {
-		if dsn = secret.Trim(dsn); dsn == "" {
+		dsn = secret.Trim(dsn)
+		if dsn == "" {
 			continue
 		}
 		if scheme, name, _ := strings.Cut(dsn, ":"); scheme == "env" && (name == "" || cli.VariableName.MatchString(name)) {
 			name = cmp.Or(name, "OUTBOX_DSN")
-			if dsn = p.Getenv(name); dsn == "" {
+			dsn = p.Getenv(name)
+			if dsn == "" {
 				return nil, cli.Usagef("dsn is taken from the environment, but %s is not set", name)
 			}
 		}

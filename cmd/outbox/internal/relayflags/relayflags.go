@@ -151,7 +151,8 @@ func (c *Flags) defineReceiver(fs *flag.FlagSet) {
 	fs.StringVar(&c.From, "from", "", "the source's `URL`: a broker, or http(s): to listen for webhooks; default: OUTBOX_FROM")
 	fs.StringVar(&r.Name, "name", "", "the consumer's `name`, the same for all its instances; default: the prefix")
 	fs.Func("start", "where a new consumer begins, on Kafka, NATS and Redis: oldest, now or a `time` such as 2026-01-31T15:04:05Z (default oldest)", func(s string) (err error) {
-		switch s = strings.TrimSpace(s); strings.ToLower(s) {
+		s = strings.TrimSpace(s)
+		switch strings.ToLower(s) {
 		case "oldest":
 			r.Start = time.Time{}
 		case "now":

@@ -78,7 +78,8 @@ func (o *Outcome) finish() {
 	if o.Then == nil {
 		return
 	}
-	if o.Reply, o.err = o.Then(); o.err != nil {
+	o.Reply, o.err = o.Then()
+	if o.err != nil {
 		o.State = "failed"
 	}
 	o.State = cmp.Or(o.State, statusreport.OK)
@@ -98,7 +99,8 @@ func (s *Scope) Run(ctx context.Context, p *cli.Process, j Job) error {
 	pools := make(shopfile.Pools)
 	defer pools.Close()
 	members, err := s.members(ctx, p, pools)
-	if err = cmp.Or(err, s.Check(members, j)); err != nil {
+	err = cmp.Or(err, s.Check(members, j))
+	if err != nil {
 		return err
 	}
 	all := make([]Outcome, len(members))
@@ -176,7 +178,8 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 		if err != nil {
 			return nil, err
 		}
-		if o.Name, o.File = m.Name, s.Config; s.passesOver(o, j) {
+		o.Name, o.File = m.Name, s.Config
+		if s.passesOver(o, j) {
 			return o, nil
 		}
 		return o, shellword.AddressError(cmp.Or(s.once(o), j.Needs.check(ctx, o)), o.Flags())

@@ -41,7 +41,8 @@ func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) 
 	entries := make([]shop.Entry, len(file))
 	for i, e := range file {
 		m := Member{Name: e.Name, Tables: e.Flags.Target, Receives: e.Receives()}
-		if m.Server, m.Err = pools.Open(p, e); m.Err == nil {
+		m.Server, m.Err = pools.Open(p, e)
+		if m.Err == nil {
 			entries[i] = e.On(m.Server)
 		}
 		if schemaglob.Is(entries[i].Dialect, m.Tables.Schema) {
@@ -54,14 +55,16 @@ func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) 
 					}
 				}
 				if err == nil && len(found) == 0 {
-					if found, err = shop.Expand(ctx, entries[i:i+1], 0); err == nil && len(found) == 0 {
+					found, err = shop.Expand(ctx, entries[i:i+1], 0)
+					if err == nil && len(found) == 0 {
 						err = errNoSchema
 					}
 					return nil, err // err is nil if narrower entries cover all matching schemas
 				}
 				for _, f := range found {
 					one := Member{Name: f.Name, Server: m.Server, Tables: m.Tables}
-					if one.Tables.Schema = f.Schema; s.selects(one) {
+					one.Tables.Schema = f.Schema
+					if s.selects(one) {
 						selected = append(selected, one)
 					}
 				}
@@ -82,7 +85,8 @@ func (s *Scope) Expand(ctx context.Context, entries []Member, got func(i int, li
 		m := entries[i]
 		if m.Err == nil && m.expand != nil {
 			var list []Member
-			if list, m.Err = statusreport.Ask(ctx, server, s.Timeout, m.expand); m.Err == nil {
+			list, m.Err = statusreport.Ask(ctx, server, s.Timeout, m.expand)
+			if m.Err == nil {
 				got(i, list)
 				return
 			}

@@ -49,7 +49,8 @@ func (j Job) printShop(p *cli.Process, all []Outcome) error {
 	slices.SortStableFunc(all, worstFirst)
 	list := make([]outcomeJSON, len(all))
 	for i, o := range all {
-		if list[i] = (outcomeJSON{Name: o.name, Engine: o.engine, State: o.State, Result: o.JSON}); o.Failed() {
+		list[i] = (outcomeJSON{Name: o.name, Engine: o.engine, State: o.State, Result: o.JSON})
+		if o.Failed() {
 			list[i].Error = o.err.Error()
 		}
 	}
@@ -102,7 +103,8 @@ func (j Job) summary(all []Outcome, terminal bool) (rows [][]string, text string
 	var states []string
 	counts, hidden := make(map[string]int), 0
 	for i, o := range all {
-		if counts[o.State]++; counts[o.State] == 1 {
+		counts[o.State]++
+		if counts[o.State] == 1 {
 			states = append(states, o.State)
 		}
 		if terminal && i >= screenRows && o.State == statusreport.OK && o.Weight == 0 {

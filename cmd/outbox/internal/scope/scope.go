@@ -56,7 +56,8 @@ one fails, the others go on and the command exits with 1.`
 func (s *Scope) Flags(fs *flag.FlagSet) {
 	s.Target.Flags(fs)
 	fs.Func("config", "a shop `file` that names many outboxes, in place of --dsn", func(file string) error {
-		if s.Config = file; file == "" {
+		s.Config = file
+		if file == "" {
 			return errors.New("it is empty: name a file")
 		}
 		return nil
@@ -146,7 +147,8 @@ func (s *Scope) Only(ctx context.Context, p *cli.Process) (*database.Opened, err
 	defer pools.Close()
 	s.Timeout = DefaultTimeout
 	members, err := s.members(ctx, p, pools)
-	if err = cmp.Or(err, s.Check(members, Job{})); err != nil {
+	err = cmp.Or(err, s.Check(members, Job{}))
+	if err != nil {
 		return nil, err
 	}
 	if len(members) != 1 || len(s.Names) == 0 && strings.Contains(members[0].Name, "/") {

@@ -23,7 +23,8 @@ type backlog struct {
 type laneHeads map[int][16]byte
 
 func (h *laneHeads) look(ctx context.Context, o *outbox.Outbox) (b backlog, err error) {
-	if b.waits, _, err = o.Store().Pending(ctx, o.DB(), ""); err != nil {
+	b.waits, _, err = o.Store().Pending(ctx, o.DB(), "")
+	if err != nil {
 		return b, err
 	}
 	now, moved := make(laneHeads), false

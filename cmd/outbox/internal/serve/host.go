@@ -64,7 +64,8 @@ type host struct {
 var errNotEmpty = errors.New("the outbox is not empty")
 
 func (h *host) run(ctx context.Context, choose func() (fleet, error)) (err error) {
-	if h.logger, err = h.Log.Logger(h.p.Stderr); err != nil {
+	h.logger, err = h.Log.Logger(h.p.Stderr)
+	if err != nil {
 		return err
 	}
 	h.HTTP, h.Target.Log = cmp.Or(h.HTTP, h.p.Getenv("OUTBOX_HTTP")), h.logger
@@ -84,19 +85,22 @@ func (h *host) run(ctx context.Context, choose func() (fleet, error)) (err error
 		return err
 	}
 	var flush func()
-	if h.traces, flush, err = tracesTo(ctx, h.p, h.logger); err != nil {
+	h.traces, flush, err = tracesTo(ctx, h.p, h.logger)
+	if err != nil {
 		return err
 	}
 	defer flush()
 	if h.HTTP != "" {
-		if h.access, err = new(uiAccess).config(h.p); err != nil {
+		h.access, err = new(uiAccess).config(h.p)
+		if err != nil {
 			return err
 		}
 		h.access.Path, h.access.Log = "/", h.logger
 		if _, err := ui.NewShop(func(context.Context) []ui.Member { return nil }, h.access); err != nil {
 			return cli.Usage(err) // the real page needs the database
 		}
-		if h.site, err = newSite(ctx, h.logger); err != nil {
+		h.site, err = newSite(ctx, h.logger)
+		if err != nil {
 			return err
 		}
 		defer h.site.close() //nolint:contextcheck // runs after ctx has ended
@@ -128,7 +132,8 @@ func (h *host) start(ctx context.Context, f fleet) error {
 	if h.Wait {
 		serve()
 	}
-	if err = h.try(ctx, f.connect); err == nil {
+	err = h.try(ctx, f.connect)
+	if err == nil {
 		err = h.attach(ctx, f)
 	}
 	if err != nil {
@@ -191,7 +196,8 @@ func (h *host) attach(ctx context.Context, f fleet) error {
 // telemetry returns the settings of the metrics and spans for one publisher.
 func (h *host) telemetry(publish string) telemetry.Config {
 	cfg := broker.Telemetry(publish)
-	if cfg.TracerProvider = h.traces; h.Topics != "" {
+	cfg.TracerProvider = h.traces
+	if h.Topics != "" {
 		cfg.Topics = strings.Split(h.Topics, ",")
 	}
 	return cfg

@@ -107,7 +107,8 @@ func (p *pulse) Observe(e relay.Event) {
 		}
 	case relay.Controlled:
 		c := statusreport.Controls{List: e.Controls}
-		if p.paused = c.PausedAll(); p.paused {
+		p.paused = c.PausedAll()
+		if p.paused {
 			p.since = time.Time{}
 		}
 		// A paused destination gets no call that could show it back. If others fail, their breaker opens again.

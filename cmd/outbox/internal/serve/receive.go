@@ -78,7 +78,8 @@ type receiving struct {
 }
 
 func (r *receiving) open() (err error) {
-	if r.source, err = broker.OpenSource(r.p, cmp.Or(r.From, r.p.Getenv("OUTBOX_FROM")), r.logger); err != nil {
+	r.source, err = broker.OpenSource(r.p, cmp.Or(r.From, r.p.Getenv("OUTBOX_FROM")), r.logger)
+	if err != nil {
 		return err
 	}
 	if _, err := r.Target.Engine(r.p); err != nil && r.Target.DSN == "" && r.p.Getenv("OUTBOX_CONFIG") != "" {
@@ -94,7 +95,8 @@ func (r *receiving) open() (err error) {
 		}
 		_ = l.Close() // nothing was accepted
 	}
-	if r.o, err = r.Target.Prepare(r.p); err != nil {
+	r.o, err = r.Target.Prepare(r.p)
+	if err != nil {
 		return err
 	}
 	if r.Connections > 0 {
@@ -106,7 +108,8 @@ func (r *receiving) open() (err error) {
 }
 
 func (r *receiving) connect(ctx context.Context) (err error) {
-	if err = r.o.Connect(ctx, r.Target); err == nil {
+	err = r.o.Connect(ctx, r.Target)
+	if err == nil {
 		r.receiver, err = receive.New(r.o.Outbox, r.Receive)
 	}
 	return err

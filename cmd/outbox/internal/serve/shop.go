@@ -39,7 +39,8 @@ func (r *shopFleet) open() (err error) {
 	if err := r.checkFlags(); err != nil {
 		return err
 	}
-	if r.file.Served, err = r.file.Load(); err != nil {
+	r.file.Served, err = r.file.Load()
+	if err != nil {
 		return err
 	}
 	if r.Relay.UntilEmpty && len(shopfile.EntriesOf(r.file.Served)) == 0 {
@@ -122,7 +123,8 @@ func (r *shopFleet) follow(ctx context.Context) {
 	for backoff.Sleep(ctx, reloadEvery) {
 		// A half-written file may look valid, so wait until two reads return the same text.
 		before := last
-		if last = r.file.Fingerprint(); last != before || last == loaded && refused == "" {
+		last = r.file.Fingerprint()
+		if last != before || last == loaded && refused == "" {
 			continue
 		}
 		list, err := r.file.Load() //nolint:contextcheck // it reads only files
@@ -130,7 +132,8 @@ func (r *shopFleet) follow(ctx context.Context) {
 			err = r.shop.Update(shopfile.EntriesOf(list)...)
 		}
 		r.refused.Store(err != nil)
-		switch loaded = last; {
+		loaded = last
+		switch {
 		case err != nil && err.Error() != refused:
 			refused = err.Error()
 			r.logger.Error("shop file is refused, the previous one stays", "error", err)

@@ -138,7 +138,8 @@ func (v *memberView) measure(ctx context.Context, m *shop.Member, cfg telemetry.
 			return nil, err
 		}
 	}
-	if cfg.MeterProvider, err = meterProvider(v.registry, exporter.WithoutTargetInfo()); err != nil {
+	cfg.MeterProvider, err = meterProvider(v.registry, exporter.WithoutTargetInfo())
+	if err != nil {
 		return nil, err
 	}
 	return telemetry.Attach(ctx, m, cfg)

@@ -33,7 +33,8 @@ type single struct {
 }
 
 func (s *single) open() (err error) {
-	if s.o, err = s.Target.Prepare(s.p); err != nil {
+	s.o, err = s.Target.Prepare(s.p)
+	if err != nil {
 		return err
 	}
 	if err := s.bound(); err != nil {
@@ -47,7 +48,8 @@ func (s *single) open() (err error) {
 		s.target, _ = opened.(io.Closer)
 	}
 	server := database.Server{DSN: s.Target.DSN, Engine: s.o.Engine, DB: s.o.DB()}
-	if s.publisher, err = broker.From(opened, broker.Origin{Server: server, Tables: s.Target, Log: s.logger, Refused: s.stop}); err != nil {
+	s.publisher, err = broker.From(opened, broker.Origin{Server: server, Tables: s.Target, Log: s.logger, Refused: s.stop})
+	if err != nil {
 		return err
 	}
 	if _, err := relay.New(s.o.Outbox, s.publisher, s.Relay); err != nil || !s.Tail {
@@ -106,7 +108,8 @@ func (s *single) measure(site *site) error {
 	}
 	s.pulse = newPulse(patienceOf(s.Flags), lockWaits(s.o.Dialect()))
 	s.observer, s.checks.check = relay.Observers(s.pulse, metrics), withinLimits(s.o.Outbox)
-	if site.unwatch, err = telemetry.WatchTables(s.o.Outbox, cfg); err != nil || !s.Tail {
+	site.unwatch, err = telemetry.WatchTables(s.o.Outbox, cfg)
+	if err != nil || !s.Tail {
 		return err
 	}
 	return s.gauges.export(site.provider)
@@ -120,11 +123,13 @@ func (s *single) page(_ context.Context, cfg ui.Config) (webPage, error) {
 func (s *single) run(ctx context.Context) (err error) {
 	events := relay.NewLog(s.o.Outbox, relay.LogConfig{Logger: s.logger, Keys: s.LogKeys})
 	if s.site == nil && s.traces != nil {
-		if s.observer, err = telemetry.New(s.telemetry(s.Publish)); err != nil { //nolint:contextcheck // metrics belong to no request
+		s.observer, err = telemetry.New(s.telemetry(s.Publish))
+		if err != nil { //nolint:contextcheck // metrics belong to no request
 			return err
 		}
 	}
-	if s.Relay.Observer = relay.Observers(&s.tally, events); s.observer != nil {
+	s.Relay.Observer = relay.Observers(&s.tally, events)
+	if s.observer != nil {
 		s.Relay.Observer = relay.Observers(&s.tally, events, s.observer)
 	}
 	r, err := relay.New(s.o.Outbox, broker.StopWhenClosed(s.publisher, s.stop), s.Relay)

@@ -92,7 +92,8 @@ func (s *site) attach(ctx context.Context, f fleet, page webPage) error {
 	if page != nil {
 		go sample(ctx, page)
 		mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-			if page.ServeHTTP(w, r); r.Method == http.MethodPost {
+			page.ServeHTTP(w, r)
+			if r.Method == http.MethodPost {
 				f.wake("") // an action may have made messages due
 			}
 		})

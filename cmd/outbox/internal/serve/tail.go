@@ -25,7 +25,8 @@ func tailPool(p *cli.Process, o *database.Opened) (db *sql.DB, release func(), e
 	if dsn == "" {
 		return o.DB(), func() {}, nil
 	}
-	if db, err = database.OpenPostgres(database.TrimDSN(dsn)); err != nil {
+	db, err = database.OpenPostgres(database.TrimDSN(dsn))
+	if err != nil {
 		return nil, nil, cli.Usagef("OUTBOX_TAIL_DSN: %w", err)
 	}
 	return db, func() { _ = db.Close() }, nil

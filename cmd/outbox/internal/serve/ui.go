@@ -85,7 +85,8 @@ func (a *uiAccess) config(p *cli.Process) (ui.Config, error) {
 		if err != nil {
 			return cfg, fmt.Errorf("%s: %w", s.flag, err)
 		}
-		if *s.into = text; text == "" {
+		*s.into = text
+		if text == "" {
 			return cfg, cli.Usagef("%s: the file is empty", s.flag)
 		}
 	}

@@ -22,7 +22,8 @@ func shopPage(ctx context.Context, p *cli.Process, path string, cfg ui.Config, n
 		scope: scope.Scope{Config: path, Names: names, Timeout: scope.DefaultTimeout}, p: p,
 		pools: make(shopfile.Pools), lists: make(map[string][]ui.Member), log: cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
 	}
-	if l.entries, err = l.scope.Entries(p, l.pools); err == nil {
+	l.entries, err = l.scope.Entries(p, l.pools)
+	if err == nil {
 		err = l.scope.Check(l.entries, scope.Job{})
 	}
 	if err == nil {

@@ -88,7 +88,8 @@ func (l *Loader) Load() (list []*Served, err error) {
 			err = served.checkSharing(list)
 		}
 		if err != nil {
-			if errs = appendNew(errs, err); len(errs) > maxMistakes {
+			errs = appendNew(errs, err)
+			if len(errs) > maxMistakes {
 				break
 			}
 			continue
@@ -148,7 +149,8 @@ func (l *Loader) addRelay(s *Served) (err error) {
 	if l.Flags.ShopFile == "" { // no other outbox is served, and no reload can correct it
 		origin.Refused = l.Stop
 	}
-	if s.Publisher, err = broker.From(client.publisher, origin); err != nil {
+	s.Publisher, err = broker.From(client.publisher, origin)
+	if err != nil {
 		return e.at("publish").errorf("%w", err)
 	}
 	s.Relay.Owner, s.Relay.UntilEmpty, s.Relay.Observer = l.Flags.Relay.Owner, false, l.Observer

@@ -20,13 +20,16 @@ func (pools Pools) Close() {
 
 // Open returns the database of e. It does not connect.
 func (pools Pools) Open(p *cli.Process, e *Entry) (s database.Server, err error) {
-	if s.DSN, err = e.url(p, "dsn"); err != nil {
+	s.DSN, err = e.url(p, "dsn")
+	if err != nil {
 		return s, err
 	}
-	if s.Engine, err = database.EngineOf(s.DSN); err == nil {
+	s.Engine, err = database.EngineOf(s.DSN)
+	if err == nil {
 		_, err = s.Engine.Path(s.DSN)
 	}
-	if s.DB = pools[s.DSN]; err == nil && s.DB == nil {
+	s.DB = pools[s.DSN]
+	if err == nil && s.DB == nil {
 		s.DB, err = s.Engine.Open(s.DSN)
 	}
 	if err != nil {

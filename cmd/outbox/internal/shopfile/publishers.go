@@ -48,7 +48,8 @@ func (c *client) close() {
 // the relay, so that all tenants share one client. So does the source for a database, so that all entries share one pool.
 func (l *Loader) connect(s *Served) (err error) {
 	e := s.file
-	if s.publish, err = e.url(l.P, "publish"); err != nil {
+	s.publish, err = e.url(l.P, "publish")
+	if err != nil {
 		return err
 	}
 	source := e.Flags.Source
@@ -59,9 +60,11 @@ func (l *Loader) connect(s *Served) (err error) {
 		s.Relay.Source, source = source, cloudevents.DefaultSource
 	}
 	var shared string
-	if shared, s.Relay.Prefix = broker.CutSchemaPrefix(s.publish); s.Relay.Prefix != "" {
+	shared, s.Relay.Prefix = broker.CutSchemaPrefix(s.publish)
+	if s.Relay.Prefix != "" {
 		var trial client // open a trial publisher, since some options cannot be combined with a prefix
-		if trial.publisher, err = broker.Open(l.P, s.publishOf("tenant"), source, &trial.defaults, l.Log); err != nil {
+		trial.publisher, err = broker.Open(l.P, s.publishOf("tenant"), source, &trial.defaults, l.Log)
+		if err != nil {
 			return e.at("publish").errorf("%w", err)
 		}
 		trial.close()

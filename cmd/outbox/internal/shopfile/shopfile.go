@@ -106,7 +106,8 @@ func (e *Entry) url(p *cli.Process, key string) (url string, err error) {
 		hint := map[string]string{"publish": "; for an outbox that another process serves, give publish: none"}[key]
 		return "", e.errorf("%s has no %s: give %[2]s-env, %[2]s-file or %[2]s%s", e.Name, key, hint)
 	case key + "-env":
-		if url = p.Getenv(s.value); url == "" {
+		url = p.Getenv(s.value)
+		if url == "" {
 			return "", s.errorf("%s: the environment variable %s is empty: set it", s.key, s.value)
 		}
 	case key + "-file":

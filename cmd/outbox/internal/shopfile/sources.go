@@ -37,7 +37,8 @@ func (s setting) isNone() bool {
 func (l *Loader) openSource(s *Served) (err error) {
 	e := s.file
 	s.Receive = e.Flags.Receive
-	if s.Source, err = broker.OpenSource(l.P, s.from, cmp.Or(l.Log, slog.Default()).With("outbox", e.Name)); err != nil {
+	s.Source, err = broker.OpenSource(l.P, s.from, cmp.Or(l.Log, slog.Default()).With("outbox", e.Name))
+	if err != nil {
 		return e.at("from").errorf("%w", err)
 	}
 	switch {

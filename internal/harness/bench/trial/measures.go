@@ -34,7 +34,8 @@ func (t *Trial) Latency(ctx context.Context, rate int, d time.Duration) (got Pac
 	lead := counted / 4 // these messages only wake the relay
 	b := t.follow(p, lead+counted)
 	err = t.Run(ctx, b, func(ctx context.Context) (err error) {
-		if _, got.Rate, err = p.Run(ctx, lead+counted); err != nil {
+		_, got.Rate, err = p.Run(ctx, lead+counted)
+		if err != nil {
 			return err
 		}
 		return b.Await(ctx, p.Next)
