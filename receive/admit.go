@@ -31,27 +31,18 @@ var errZeroID = errors.New("its id is the zero UUID, so different messages would
 // admit returns what to store for a decoded message. Enqueue accepts every result, so no message can
 // fail the batch that it is in.
 func (r *Receiver) admit(in event) []message {
-	c, m := &r.cfg, in.Message.Message
-	m.Topic = fit(cmp.Or(m.Topic, c.Name), maxName)
-	m.Type, m.ContentType = fit(cmp.Or(m.Type, m.Topic), maxName), fit(m.ContentType, maxName)
-	m.Key, m.EmptyKey = fit(m.Key, inbox.MaxKey), m.EmptyKey && m.Key == ""
-	m.Revision, m.Delay, m.Deadline = max(m.Revision, 0), 0, time.Time{} // a deadline stays in its header
-	m.Headers = withHeader(maps.Clone(m.Headers), "origin", in.Source)
-	for _, field := range [][3]string{{"key", in.Key, m.Key}, {"type", in.Type, m.Type}, {"contenttype", in.ContentType, m.ContentType}} {
-		if field[1] != field[2] {
-			m.Headers = withOrigin(m.Headers, field[0], field[1])
-		}
-	}
-	m.Headers = fitHeaders(m.Headers)
-	if !in.CreatedAt.IsZero() {
-		m.Headers = withHeader(m.Headers, "origintime", in.CreatedAt.UTC().Format(time.RFC3339Nano))
-	}
+	c := &r.cfg
+	m := c.fitMessage(&in)
+	mark := viaMark(r.shortIdentity(), m.ID)
+	looped := hasViaMark(m.Headers, mark)
+	addViaMark(m.Headers, mark)
+
 	var err error
-	switch again := visit(m.Headers, r.shortIdentity(), m.ID); {
+	switch {
 	case m.ID == uuid.Nil:
-		m.ID = uuid.NewSHA1(derive(m.Topic, fmt.Sprint(in.Seq, in.CreatedAt.UnixMicro())), m.Payload)
+		m.ID = uuid.NewSHA1(deriveID(m.Topic, fmt.Sprint(in.Seq, in.CreatedAt.UnixMicro())), m.Payload)
 		return c.keepDead(m, errZeroID)
-	case again:
+	case looped:
 		m.ID = uuid.NewSHA1(m.ID, fmt.Append(nil, "loop ", in.Seq))
 		return c.keepDead(m, errLoop)
 	case len(m.Payload) > c.MaxPayload:
@@ -65,13 +56,45 @@ func (r *Receiver) admit(in event) []message {
 	return c.keepDead(m, err)
 }
 
+// fitMessage returns an event's message with texts that an outbox can hold. Headers keep what had to change.
+func (c *Config) fitMessage(in *event) outbox.Message {
+	m := in.Message.Message
+	m.Topic = fit(cmp.Or(m.Topic, c.Name), maxName)
+	m.Type = fit(cmp.Or(m.Type, m.Topic), maxName)
+	m.ContentType = fit(m.ContentType, maxName)
+	m.EmptyKey = m.EmptyKey && m.Key == ""
+	m.Key = fit(m.Key, inbox.MaxKey)
+	m.Revision = max(m.Revision, 0)
+	m.Delay = 0
+	m.Deadline = time.Time{} // it stays in its header
+
+	m.Headers = withHeader(maps.Clone(m.Headers), "origin", in.Source)
+	if m.Key != in.Key {
+		m.Headers = withOrigin(m.Headers, "key", in.Key)
+	}
+	if m.Type != in.Type {
+		m.Headers = withOrigin(m.Headers, "type", in.Type)
+	}
+	if m.ContentType != in.ContentType {
+		m.Headers = withOrigin(m.Headers, "contenttype", in.ContentType)
+	}
+	m.Headers = fitHeaders(m.Headers)
+	if !in.CreatedAt.IsZero() {
+		m.Headers = withHeader(m.Headers, "origintime", in.CreatedAt.UTC().Format(time.RFC3339Nano))
+	}
+	return m
+}
+
 // keepDead returns messages that a relay makes dead, and that together hold all of m. All have m's key, so that Erase finds them.
 func (c *Config) keepDead(m outbox.Message, why error) []message {
-	reason, content := fitValue(text.Clip(why.Error(), 400)), m.Payload
+	reason := fitValue(text.Clip(why.Error(), 400))
+	content := m.Payload
 	headers := fitHeaders(m.Headers)
-	if headers[reserved.Reason] = reason + strings.Repeat(" ", 100); !headersFit(headers) { // the spaces leave room for a part's number
+	headers[reserved.Reason] = reason + strings.Repeat(" ", 100) // the spaces leave room for a part's number
+	if !headersFit(headers) {
 		encoded, _ := json.Marshal(fitHeaders(m.Headers)) //nolint:errchkjson // strings always encode
-		content, headers = slices.Concat(encoded, []byte("\n"), content), nil
+		content = slices.Concat(encoded, []byte("\n"), content)
+		headers = nil
 		reason += "; the payload begins with a line of headers"
 	}
 	chunks := [][]byte{content}
@@ -84,7 +107,8 @@ func (c *Config) keepDead(m outbox.Message, why error) []message {
 			ID: m.ID, Topic: fit(cmp.Or(m.Topic, c.Name), maxName), Key: m.Key, EmptyKey: m.EmptyKey,
 			Type: reserved.Undecodable, ContentType: "application/octet-stream", Payload: chunk, Headers: fitHeaders(headers),
 		}
-		if part.Headers[reserved.Reason] = reason; len(chunks) > 1 {
+		part.Headers[reserved.Reason] = reason
+		if len(chunks) > 1 {
 			part.Headers[reserved.Reason] += fmt.Sprintf(" (part %d of %d)", i+1, len(chunks))
 		}
 		if i > 0 {
@@ -112,12 +136,15 @@ func fitHeaders(headers map[string]string) map[string]string {
 		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }) {
 			name = cmp.Or(strings.ReplaceAll(cloudevents.Escape(name), ":", "%3A"), "%")
 		}
-		if fitted[name] = fitValue(value); fitted[name] != value {
+		fitted[name] = fitValue(value)
+		if fitted[name] != value {
 			escaped = append(escaped, name)
 		}
 	}
 	if escaped != nil {
-		fitted[escapedHeader] = strings.Join(slices.Sorted(slices.Values(append(escaped, strings.Fields(fitted[escapedHeader])...))), " ")
+		escaped = append(escaped, strings.Fields(fitted[escapedHeader])...)
+		slices.Sort(escaped)
+		fitted[escapedHeader] = strings.Join(escaped, " ")
 	}
 	return fitted
 }

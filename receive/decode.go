@@ -38,8 +38,9 @@ func (r *Receiver) decode(d *Delivery, spare uuid.UUID) []message {
 	e, err := r.cfg.read(d, spare)
 	if err != nil {
 		m := outbox.Message{ID: cmp.Or(spare, undecodableID(d)), Topic: d.Topic, Payload: d.Body, Headers: asMap(d.Headers)}
-		if m.Headers[reserved.Delivery] = keep(d); !headersFit(m.Headers) { // the message's own headers must do
-			m.Headers[reserved.Delivery] = keep(&Delivery{Attributes: d.Attributes, Topic: d.Topic, Key: d.Key, ID: d.ID, UniqueID: d.UniqueID})
+		m.Headers[reserved.Delivery] = marshalDelivery(d)
+		if !headersFit(m.Headers) { // the message's own headers must do
+			m.Headers[reserved.Delivery] = marshalDelivery(&Delivery{Attributes: d.Attributes, Topic: d.Topic, Key: d.Key, ID: d.ID, UniqueID: d.UniqueID})
 		}
 		if len(d.Body) > r.cfg.MaxPayload || !headersFit(m.Headers) {
 			delete(m.Headers, reserved.Delivery) // it is kept in parts, or without its headers
@@ -61,32 +62,38 @@ func undecodableID(d *Delivery) uuid.UUID {
 	if d.ID == "" {
 		return uuid.New()
 	}
-	return uuid.NewSHA1(derive(d.Topic, d.ID), d.Body)
+	return uuid.NewSHA1(deriveID(d.Topic, d.ID), d.Body)
 }
 
 // read decodes a delivery by the first form that it has.
 func (c *Config) read(d *Delivery, spare uuid.UUID) (e event, err error) {
-	var structured envelope
-	attributes := d.Attributes
-	switch {
-	case find(attributes, "specversion") != "":
-		e.Message, err = cloudevents.FromAttributes(attributes, d.Body)
-	case structured.parse(d.Body, c.Plain) || cloudevents.IsStructured(find(attributes, "datacontenttype")):
+	if find(d.Attributes, "specversion") != "" {
+		e.Message, err = cloudevents.FromAttributes(d.Attributes, d.Body)
+		return c.finishEvent(e, d, d.Attributes, err)
+	}
+	structured, isEvent := parseEnvelope(d.Body, c.Plain)
+	if isEvent || cloudevents.IsStructured(find(d.Attributes, "datacontenttype")) {
 		e.Message, err = cloudevents.Parse(d.Body)
-		e.Payload, attributes = structured.payload(&e.Message), structured.attributes()
-	case c.Plain:
-		e.Message, err = c.readPlain(d, spare)
-		return e, err
-	default:
+		e.Payload = structured.payload(&e.Message)
+		return c.finishEvent(e, d, structured.attributes(), err)
+	}
+	if !c.Plain {
 		return e, errors.New("it is not a CloudEvent: to accept plain messages, give --plain or set Plain, and then requeue it")
 	}
+	e.Message, err = c.readPlain(d, spare)
+	return e, err
+}
+
+// finishEvent completes a CloudEvent of either form, which was parsed with the result err.
+func (c *Config) finishEvent(e event, d *Delivery, attributes []cloudevents.Attribute, err error) (event, error) {
 	// An event with an id has all required attributes. The error is then about an optional one, such as a
 	// sequence that is no number, and that must not cost the message.
 	if err != nil && e.ID == uuid.Nil {
 		return e, err
 	}
-	if e.Source = find(attributes, "source"); !isOurs(attributes) {
-		c.adopt(&e, d, attributes)
+	e.Source = find(attributes, "source")
+	if !isOurs(attributes) {
+		c.adoptForeign(&e, d, attributes)
 	}
 	return e, nil
 }
@@ -94,24 +101,27 @@ func (c *Config) read(d *Delivery, spare uuid.UUID) (e event, err error) {
 // isOurs reports whether an event comes from an outbox, by a relay or by change data capture.
 func isOurs(attributes []cloudevents.Attribute) bool {
 	_, err := strconv.Atoi(find(attributes, "lane"))
-	return err == nil && find(attributes, "sequence") != "" && slices.ContainsFunc(attributes, func(a cloudevents.Attribute) bool { return a.Name == "topic" })
+	hasTopic := slices.ContainsFunc(attributes, func(a cloudevents.Attribute) bool { return a.Name == "topic" })
+	return err == nil && hasTopic && find(attributes, "sequence") != ""
 }
 
 // envelope holds the members of an event in JSON form.
 type envelope map[string]json.RawMessage
 
-// parse reads body, and reports whether it is an event in JSON form. Unless the body may be a plain
+// parseEnvelope reads body, and reports whether it is an event in JSON form. Unless the body may be a plain
 // message, it is enough that it looks like one.
-func (e *envelope) parse(body []byte, plain bool) bool {
+func parseEnvelope(body []byte, plain bool) (envelope, bool) {
 	if !bytes.Contains(body, []byte(`"specversion"`)) {
-		return false
+		return nil, false
 	}
-	err := json.Unmarshal(body, e) // cloudevents.Parse reports what is wrong
-	return scalar((*e)["specversion"]) != "" || err != nil && !plain
+	var e envelope
+	err := json.Unmarshal(body, &e) // cloudevents.Parse reports what is wrong
+	damagedEvent := err != nil && !plain
+	return e, damagedEvent || scalar(e["specversion"]) != ""
 }
 
-func (e *envelope) attributes() (list []cloudevents.Attribute) {
-	for name, value := range *e {
+func (e envelope) attributes() (list []cloudevents.Attribute) {
+	for name, value := range e {
 		if name != "data" && name != "data_base64" {
 			list = append(list, cloudevents.Attribute{Name: name, Value: scalar(value)})
 		}
@@ -122,15 +132,15 @@ func (e *envelope) attributes() (list []cloudevents.Attribute) {
 
 // scalar returns the text of an attribute, which JSON may give as a string or a number.
 func scalar(value json.RawMessage) (text string) {
-	if json.Unmarshal(value, &text) != nil {
+	if err := json.Unmarshal(value, &text); err != nil {
 		return string(value)
 	}
 	return text
 }
 
 // payload returns m's payload. An event in JSON form carries text of another content type as a JSON string.
-func (e *envelope) payload(m *relay.Message) []byte {
-	if data := (*e)["data"]; !isJSON(m.ContentType) && bytes.HasPrefix(data, []byte(`"`)) {
+func (e envelope) payload(m *relay.Message) []byte {
+	if data := e["data"]; !isJSON(m.ContentType) && bytes.HasPrefix(data, []byte(`"`)) {
 		return []byte(scalar(data))
 	}
 	return m.Payload
@@ -148,7 +158,8 @@ func (c *Config) readPlain(d *Delivery, spare uuid.UUID) (m relay.Message, err e
 	id := d.ID
 	switch {
 	case c.IDHeader != "":
-		if id = find(d.Headers, c.IDHeader); id == "" {
+		id = find(d.Headers, c.IDHeader)
+		if id == "" {
 			return m, fmt.Errorf("it lacks the header %q, which should hold its id", c.IDHeader)
 		}
 	case id == "" && c.NewIDs:
@@ -159,18 +170,20 @@ func (c *Config) readPlain(d *Delivery, spare uuid.UUID) (m relay.Message, err e
 	if id == uuid.Nil.String() {
 		return m, errZeroID
 	}
-	m.ID = derive(d.Topic, id) // even from a UUID, which may name an order in several topics
-	m.Key, m.Type = cmp.Or(find(d.Headers, c.KeyHeader), d.Key), find(d.Headers, c.TypeHeader)
+	m.ID = deriveID(d.Topic, id) // even from a UUID, which may name an order in several topics
+	m.Key = cmp.Or(find(d.Headers, c.KeyHeader), d.Key)
+	m.Type = find(d.Headers, c.TypeHeader)
 	m.ContentType = cmp.Or(find(d.Attributes, "datacontenttype"), find(d.Headers, "content-type"))
-	m.Payload, m.Headers = d.Body, asMap(d.Headers)
+	m.Payload = d.Body
+	m.Headers = asMap(d.Headers)
 	if d.Key != m.Key {
 		m.Headers = withOrigin(m.Headers, "key", d.Key)
 	}
 	return m, nil
 }
 
-// derive maps an id within a topic to a UUID. Inboxes store the result, so it must never change.
-func derive(topic, id string) uuid.UUID {
+// deriveID maps an id within a topic to a UUID. Inboxes store the result, so it must never change.
+func deriveID(topic, id string) uuid.UUID {
 	return uuid.NewSHA1(uuid.NewSHA1(uuid.NameSpaceURL, []byte(topic)), []byte(id))
 }
 

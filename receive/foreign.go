@@ -16,10 +16,11 @@ var ownFields = []string{
 	"id", "subject", cloudevents.PartitionKey, "topic", "sequence", "lane", "epoch", "attempt", "emptykey", "replay", "revision", "headers",
 }
 
-// adopt gives another producer's event its id and key, and keeps the rest of it in headers.
-func (c *Config) adopt(e *event, d *Delivery, attributes []cloudevents.Attribute) {
+// adoptForeign gives another producer's event its id and key, and keeps the rest of it in headers.
+func (c *Config) adoptForeign(e *event, d *Delivery, attributes []cloudevents.Attribute) {
 	if id := find(attributes, "id"); uuid.Validate(id) == nil && !d.UniqueID {
-		e.former, e.ID = e.ID, derive(e.Source, id) // the id is unique only within its source, even if it is a UUID
+		e.former = e.ID
+		e.ID = deriveID(e.Source, id) // the id is unique only within its source, even if it is a UUID
 	}
 	e.Key = cmp.Or(find(d.Headers, c.KeyHeader), d.Key, find(attributes, cloudevents.PartitionKey), e.Key)
 	others := slices.DeleteFunc(slices.Clone(d.Headers), func(h cloudevents.Attribute) bool { return isAttribute(h, d.Attributes) })
@@ -46,8 +47,13 @@ func isAttribute(h cloudevents.Attribute, attributes []cloudevents.Attribute) bo
 		return true
 	}
 	return slices.ContainsFunc(attributes, func(a cloudevents.Attribute) bool {
-		return strings.HasSuffix(name, strings.ToLower(a.Name)) && (h.Value == a.Value || cloudevents.Unescape(h.Value) == a.Value) &&
-			(len(name) == len(a.Name) || strings.HasPrefix(name, "ce") || strings.HasPrefix(name, "cloudevents"))
+		if !strings.HasSuffix(name, strings.ToLower(a.Name)) {
+			return false
+		}
+		bare := len(name) == len(a.Name)
+		prefixed := strings.HasPrefix(name, "ce") || strings.HasPrefix(name, "cloudevents")
+		sameValue := h.Value == a.Value || cloudevents.Unescape(h.Value) == a.Value
+		return (bare || prefixed) && sameValue
 	})
 }
 
@@ -58,8 +64,10 @@ func isTime(s string) bool {
 
 // withOrigin adds a header whose name begins with "origin", unless it is empty. It repeats that word until the name is free.
 func withOrigin(headers map[string]string, name, value string) map[string]string {
-	for taken := true; taken; _, taken = headers[name] {
+	for {
 		name = "origin" + name
+		if _, taken := headers[name]; !taken {
+			return withHeader(headers, name, value)
+		}
 	}
-	return withHeader(headers, name, value)
 }

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/google/uuid"
@@ -19,16 +18,13 @@ import (
 
 // record records the ids in the inbox, and returns the first message of each new one.
 func (r *Receiver) record(ctx context.Context, tx *sql.Tx, messages []message) ([]outbox.Message, error) {
-	first := make(map[string]int, len(messages))
-	for i := range slices.Backward(messages) {
-		first[messages[i].ID.String()] = i
-	}
-	ids := slices.Sorted(maps.Keys(first)) // all instances lock in the same order
+	ids, first := sqlstore.LockOrder(len(messages), func(i int) string { return messages[i].ID.String() })
 	isNew, err := sqlstore.RecordAll(ctx, r.outbox.Store(), tx, reserved.Receipts, ids)
-	if err == nil {
-		err = r.dropRecorded(ctx, tx, reserved.Names(r.outbox.Tables().Prefix, r.cfg.Name)[1:], ids, isNew) // the handlers' records
-	}
 	if err != nil {
+		return nil, err
+	}
+	handlers := reserved.Names(r.outbox.Tables().Prefix, r.cfg.Name)[1:] // all but the receipts
+	if err := r.dropRecorded(ctx, tx, handlers, ids, isNew); err != nil {
 		return nil, err
 	}
 	keep := make([]bool, len(messages))
@@ -73,11 +69,12 @@ func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uui
 	names := reserved.Names(r.outbox.Tables().Prefix, r.cfg.Name)
 	if _, ok := dialect.As[optional.Recorder](r.outbox.Store()); !ok || len(some) == 1 {
 		for _, id := range some {
-			for i := 0; i < len(names) && !found[id] && err == nil; i++ {
-				found[id], err = r.outbox.Store().Recorded(ctx, r.outbox.DB(), names[i], id.String())
+			found[id], err = r.recordedUnder(ctx, names, id)
+			if err != nil {
+				return found, err
 			}
 		}
-		return found, err
+		return found, nil
 	}
 	ids := slices.Compact(slices.Sorted(slices.Values(uuid.UUIDs(some).Strings())))
 	isNew := slices.Repeat([]bool{true}, len(ids))
@@ -91,6 +88,17 @@ func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uui
 		found[uuid.MustParse(id)] = !isNew[i]
 	}
 	return found, err
+}
+
+// recordedUnder reports whether the inbox has the id under any of the names.
+func (r *Receiver) recordedUnder(ctx context.Context, names []string, id uuid.UUID) (bool, error) {
+	for _, name := range names {
+		recorded, err := r.outbox.Store().Recorded(ctx, r.outbox.DB(), name, id.String())
+		if recorded || err != nil {
+			return recorded, err
+		}
+	}
+	return false, nil
 }
 
 // dropFormer returns the messages without the events that an older release has stored under their bare UUID.

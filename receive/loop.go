@@ -14,8 +14,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/reserved"
 )
 
-// mostMarks bounds the header [reserved.Via], and so the longest loop that a receiver sees.
-const mostMarks = 16
+// maxMarks bounds the header [reserved.Via], and so the longest loop that a receiver sees.
+const maxMarks = 16
 
 var errLoop = errors.New("it has come back to an outbox that it had left: publish this outbox's messages somewhere else, and discard this copy")
 
@@ -42,13 +42,28 @@ func digest(s string) string {
 	return fmt.Sprintf("%x", sum[:8])
 }
 
-// visit adds an outbox's mark to a message's headers, and reports whether it was there already. A mark
+// viaMark returns the mark that an outbox leaves on a message, or "" if the outbox has no identity. A mark
 // depends on the message's id, so a new message with copied headers is no loop.
-func visit(headers map[string]string, identity string, id uuid.UUID) (again bool) {
+func viaMark(identity string, id uuid.UUID) string {
 	if identity == "" {
-		return false
+		return ""
 	}
-	mark, marks := digest(identity+id.String()), strings.Fields(headers[reserved.Via])
-	headers[reserved.Via] = strings.Join(append(marks[max(0, len(marks)-mostMarks+1):], mark), " ")
-	return slices.Contains(marks, mark)
+	return digest(identity + id.String())
+}
+
+func hasViaMark(headers map[string]string, mark string) bool {
+	return slices.Contains(strings.Fields(headers[reserved.Via]), mark)
+}
+
+func addViaMark(headers map[string]string, mark string) {
+	if mark == "" {
+		return
+	}
+	marks := append(strings.Fields(headers[reserved.Via]), mark)
+	headers[reserved.Via] = strings.Join(lastN(marks, maxMarks), " ")
+}
+
+// lastN returns the last n elements of s, or all if it has fewer.
+func lastN[E any](s []E, n int) []E {
+	return s[max(0, len(s)-n):]
 }

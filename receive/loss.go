@@ -23,31 +23,34 @@ const never = 50 * 365 * 24 * time.Hour
 // rememberedLosses is how many losses a receiver remembers, to count each once even if it has no notice of its own.
 const rememberedLosses = 1000
 
-// lose stores a notice of the loss, even if the backlog is full. It counts and logs the loss if that is new.
+// recordLoss stores a notice of the loss, even if the backlog is full. It counts and logs the loss if that is new.
 // It returns the notice's id.
-func (r *Receiver) lose(ctx context.Context, loss Loss) (uuid.UUID, error) {
+func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error) {
 	reason := fitValue(text.Clip(loss.Reason, 600))
 	if loss.Messages > 0 {
 		reason = fmt.Sprintf("%d lost: %s", loss.Messages, reason)
 	}
-	id := derive(reserved.Lost+" "+loss.Topic, loss.ID)
+	lossID := loss.uuid()
+	noticeID := lossID
 	merged := r.State().Losses >= statusreport.MostLosses
 	if merged { // a consumer that is overrun again and again must not fill its outbox
-		loss.ID, reason = "more "+thisHour(), reason+"; further losses of this hour get no notice"
+		noticeID = Loss{Topic: loss.Topic, ID: "more " + thisHour()}.uuid()
+		reason += "; further losses of this hour get no notice"
 	}
 	payload, _ := json.Marshal(map[string]int64{"messages": loss.Messages}) //nolint:errchkjson // numbers always encode
 	notice := outbox.Message{
-		ID: derive(reserved.Lost+" "+loss.Topic, loss.ID), Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: reserved.Lost,
+		ID: noticeID, Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: reserved.Lost,
 		Payload: payload, Headers: map[string]string{reserved.Reason: reason}, Delay: never,
 	}
-	fresh, err := r.writeAgain(ctx, []message{{Message: notice}}, nil)
+	fresh, err := r.writeWithRetry(ctx, []message{{Message: notice}}, nil)
 	if err != nil {
 		return uuid.Nil, r.wrap("record a loss", err)
 	}
 	r.change(func(s *outbox.ReceiverState) {
 		s.Losses = min(s.Losses+len(fresh), statusreport.MostLosses)
-		if (len(fresh) > 0 || merged) && !slices.Contains(r.lost, id) {
-			r.lost = append(r.lost[max(len(r.lost)+1-rememberedLosses, 0):], id)
+		mayBeNew := len(fresh) > 0 || merged // a shared notice does not show whether this loss is new
+		if mayBeNew && !slices.Contains(r.lost, lossID) {
+			r.lost = lastN(append(r.lost, lossID), rememberedLosses)
 			s.Lost += max(loss.Messages, 0)
 		}
 	})
@@ -58,6 +61,9 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) (uuid.UUID, error) {
 		"acknowledge", shell.Address("`outbox discard --id "+notice.ID.String()+"`", shell.Selector(r.outbox.Tables())))
 	return notice.ID, nil
 }
+
+// uuid returns the id of the loss's own notice.
+func (l Loss) uuid() uuid.UUID { return deriveID(reserved.Lost+" "+l.Topic, l.ID) }
 
 func thisHour() string { return time.Now().UTC().Format("2006-01-02T15") }
 

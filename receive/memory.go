@@ -32,8 +32,7 @@ type Past struct {
 	// CaughtUp is the last time whose waiting messages the consumer has all taken, by the counts of [Sink.Waiting]. It may be zero.
 	CaughtUp time.Time
 	// Resume is where a group or subscription that has vanished must begin again, unless the source knows its position.
-	// Older messages were stored, and the
-	// inbox may have forgotten them. It is zero if CaughtUp is.
+	// Older messages were stored, and the inbox may have forgotten them. It is zero if CaughtUp is.
 	Resume time.Time
 	// Recent is a time since which every message is meant for this consumer, and stays in its inbox once it is stored.
 	// It is not before the consumer's first run with this source.
@@ -58,12 +57,12 @@ func MemoryOf(sink Sink) Memory {
 	if m, ok := sink.(Memory); ok {
 		return m
 	}
-	return blank{}
+	return noMemory{}
 }
 
-type blank struct{}
+type noMemory struct{}
 
-func (blank) Past() Past                                   { return Past{} }
-func (blank) Has(context.Context, *Delivery) (bool, error) { return true, nil }
-func (blank) Instances(context.Context) (int, error)       { return 0, errors.ErrUnsupported }
-func (blank) Lost(context.Context, Loss) error             { return nil }
+func (noMemory) Past() Past                                   { return Past{} }
+func (noMemory) Has(context.Context, *Delivery) (bool, error) { return true, nil }
+func (noMemory) Instances(context.Context) (int, error)       { return 0, errors.ErrUnsupported }
+func (noMemory) Lost(context.Context, Loss) error             { return nil }

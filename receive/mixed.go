@@ -14,10 +14,13 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
 )
 
-// remembered is how long every inbox keeps a record, with a day to spare.
-const remembered = 6 * 24 * time.Hour
+// minRetention is how long every inbox keeps a record, with a day to spare.
+const minRetention = 6 * 24 * time.Hour
 
-const mixed = "a producer enqueues into the outbox %q, so its relays cannot tell incoming messages from outgoing ones: " +
+// findOutgoing names the operation in errors.
+const findOutgoing = "look for outgoing messages"
+
+const mixedReason = "a producer enqueues into the outbox %q, so its relays cannot tell incoming messages from outgoing ones: " +
 	"give the consumer and its relay another prefix, as with --prefix billing; if that relay has run here, it has taken outgoing messages, so replay them"
 
 // hasReceived reports whether an outbox is a consumer's already. Such a consumer keeps running, even beside a producer.
@@ -27,27 +30,43 @@ func hasReceived(reports []outbox.ReceiverState) bool {
 
 // refuseMixed fails if a producer uses the outbox. It looks at some messages of each table.
 func (r *Receiver) refuseMixed(ctx context.Context) error {
-	ids, err := r.settledWithin(ctx, remembered)
+	ids, err := r.settledWithin(ctx, minRetention)
 	if err != nil {
 		return err
 	}
 	parked, err := r.parked(ctx, outbox.Filter{}, 0)
+	if err != nil {
+		return r.wrap(findOutgoing, err)
+	}
 	for i := range parked {
 		ids = append(ids, parked[i].ID)
 	}
-	finder, finds := dialect.As[dialect.ReadyDiscarder](r.outbox.Store())
-	for lane, first := 0, []dialect.Ref(nil); finds && lane < r.outbox.Tables().Lanes && len(first) == 0 && err == nil; lane++ {
-		if first, err = finder.FindReady(ctx, r.outbox.DB(), dialect.Filter{All: true}, lane, 0, 1); len(first) > 0 {
-			ids = append(ids, first[0].ID)
-		}
-	}
+	ready, err := r.oneReady(ctx)
 	if err != nil {
-		return r.wrap("look for outgoing messages", err)
+		return r.wrap(findOutgoing, err)
 	}
-	if found, err := r.anyOutgoing(ctx, ids); !found {
+	if found, err := r.anyOutgoing(ctx, slices.Concat(ids, ready)); !found {
 		return err
 	}
-	return fmt.Errorf("%w: "+mixed, outbox.ErrInvalid, r.outbox.Tables().Prefix)
+	return fmt.Errorf("%w: "+mixedReason, outbox.ErrInvalid, r.outbox.Tables().Prefix)
+}
+
+// oneReady returns the id of one ready message, if the engine can find any.
+func (r *Receiver) oneReady(ctx context.Context) ([]uuid.UUID, error) {
+	finder, ok := dialect.As[dialect.ReadyDiscarder](r.outbox.Store())
+	if !ok {
+		return nil, nil
+	}
+	for lane := range r.outbox.Tables().Lanes {
+		ready, err := finder.FindReady(ctx, r.outbox.DB(), dialect.Filter{All: true}, lane, 0, 1)
+		if err != nil {
+			return nil, err
+		}
+		if len(ready) > 0 {
+			return []uuid.UUID{ready[0].ID}, nil
+		}
+	}
+	return nil, nil
 }
 
 // reportMixed reports a loss if a producer has come after the consumer. It looks at some messages that were settled lately.
@@ -59,7 +78,7 @@ func (r *Receiver) reportMixed(ctx context.Context, lately time.Duration) error 
 	if found, err := r.anyOutgoing(ctx, ids); !found {
 		return err
 	}
-	_, err = r.lose(ctx, Loss{ID: "mixed " + thisHour(), Reason: fmt.Sprintf(mixed, r.outbox.Tables().Prefix)})
+	_, err = r.recordLoss(ctx, Loss{ID: "mixed " + thisHour(), Reason: fmt.Sprintf(mixedReason, r.outbox.Tables().Prefix)})
 	return err
 }
 
@@ -72,11 +91,12 @@ func (r *Receiver) settledWithin(ctx context.Context, d time.Duration) (ids []uu
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	now := time.Now()
-	list, err := tables.Done(ctx, dialect.Filter{Outcome: dialect.Published}, dialect.Cursor{DoneAt: now.Add(-d).UnixMicro(), Until: now.Add(remembered).UnixMicro()}, page)
+	span := dialect.Cursor{DoneAt: now.Add(-d).UnixMicro(), Until: now.Add(minRetention).UnixMicro()}
+	list, err := tables.Done(ctx, dialect.Filter{Outcome: dialect.Published}, span, pageSize)
 	for i := range list {
 		ids = append(ids, list[i].ID)
 	}
-	return ids, r.wrap("look for outgoing messages", err)
+	return ids, r.wrap(findOutgoing, err)
 }
 
 // anyOutgoing reports whether any of the messages is known to have been enqueued, and not received.
@@ -86,19 +106,35 @@ func (r *Receiver) anyOutgoing(ctx context.Context, ids []uuid.UUID) (bool, erro
 		return false, nil
 	}
 	arrived, err := r.inInbox(ctx, ids)
-	for i := 0; i < len(ids) && err == nil; i++ {
-		if arrived[ids[i]] {
+	if err != nil {
+		return false, r.wrap(findOutgoing, err)
+	}
+	for _, id := range ids {
+		if arrived[id] {
 			continue
 		}
-		var rows []dialect.Standing
-		var headers map[string]string
-		if rows, err = viewer.ViewMessage(ctx, r.outbox.DB(), ids[i]); err == nil {
-			headers, err = r.headersOf(ctx, ids[i])
+		rows, err := viewer.ViewMessage(ctx, r.outbox.DB(), id)
+		if err != nil {
+			return false, r.wrap(findOutgoing, err)
 		}
-		// The inbox may have forgotten an old or replayed message, and never had a copy.
-		if len(rows) == 1 && rows[0].Age < remembered && rows[0].Replay == 0 && headers != nil && headers[reserved.Via]+headers[reserved.ReplayOf]+headers[reserved.Reason] == "" {
+		headers, err := r.headersOf(ctx, id)
+		if err != nil {
+			return false, r.wrap(findOutgoing, err)
+		}
+		if isOutgoing(rows, headers) {
 			return true, nil
 		}
 	}
-	return false, r.wrap("look for outgoing messages", err)
+	return false, nil
+}
+
+// isOutgoing reports whether only a producer can have stored a message that the inbox lacks.
+func isOutgoing(rows []dialect.Standing, headers map[string]string) bool {
+	if len(rows) != 1 || headers == nil {
+		return false
+	}
+	mayBeForgotten := rows[0].Age >= minRetention || rows[0].Replay != 0
+	isCopy := headers[reserved.ReplayOf] != "" // the inbox never had its id
+	fromReceiver := headers[reserved.Via] != "" || headers[reserved.Reason] != ""
+	return !mayBeForgotten && !isCopy && !fromReceiver
 }

@@ -33,12 +33,16 @@ func (r *Receiver) checkOrigin(ctx context.Context) error {
 	if caller == nil {
 		return nil
 	}
-	if err := r.checkOther(ctx, caller.Outbox()); err != nil || r.unmixed.Load() {
+	if err := r.checkOther(ctx, caller.Outbox()); err != nil {
 		return err
+	}
+	if r.unmixed.Load() {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if reports, unread := r.outbox.Receivers(ctx); unread == nil && !hasReceived(reports) {
+	reports, err := r.outbox.Receivers(ctx)
+	if err == nil && !hasReceived(reports) {
 		if err := r.refuseMixed(ctx); err != nil {
 			return err
 		}

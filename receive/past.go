@@ -22,8 +22,8 @@ const (
 	skew = time.Minute
 )
 
-// recall takes over the past of the instances that have had the same name and source. Their reports carry it from run to run.
-func (r *Receiver) recall(earlier []outbox.ReceiverState, source string) {
+// inheritPast takes over the past of the instances that have had the same name and source. Their reports carry it from run to run.
+func (r *Receiver) inheritPast(earlier []outbox.ReceiverState, source string) {
 	r.change(func(own *outbox.ReceiverState) {
 		if own.Since.IsZero() {
 			own.Since = time.Now().UTC()
@@ -61,19 +61,22 @@ type sample struct {
 // noteWaiting advances CaughtUp. A busy consumer never sees an empty broker, but it sees that it has
 // taken as many messages as were waiting at an earlier count.
 func (r *Receiver) noteWaiting(s *outbox.ReceiverState) {
-	last, now, taken := r.sample, time.Now().UTC(), s.Stored+s.Undecodable
+	last := r.sample
+	now := time.Now().UTC()
+	taken := s.Stored + s.Undecodable
 	if s.Waiting < 0 || r.warning != "" {
 		r.sample = sample{}
 		return
 	}
 	// Keep a count until it is reached, or until other instances have brought a newer one closer.
-	if taken >= last.taken || taken+s.Waiting <= last.taken {
+	reached := taken >= last.taken
+	if reached || taken+s.Waiting <= last.taken {
 		r.sample = sample{now, taken + s.Waiting}
 	}
 	switch {
 	case s.Waiting == 0:
 		s.CaughtUp = now
-	case taken >= last.taken && last.at.After(s.CaughtUp):
+	case reached && last.at.After(s.CaughtUp):
 		s.CaughtUp = last.at
 	}
 }
@@ -84,9 +87,7 @@ func (s *session) Past() Past {
 	if past.CaughtUp.IsZero() {
 		return past
 	}
-	if past.Resume = time.Now().Add(-lookBack); past.CaughtUp.Add(-skew).Before(past.Resume) {
-		past.Resume = past.CaughtUp.Add(-skew)
-	}
+	past.Resume = earliest(time.Now().Add(-lookBack), past.CaughtUp.Add(-skew))
 	if past.Resume.After(past.Recent) {
 		past.Recent = past.Resume
 	}
@@ -119,7 +120,8 @@ func (s *session) Instances(ctx context.Context) (int, error) {
 	n, listed := 0, false
 	for _, other := range list {
 		if other.Running && other.Source != "" {
-			n, listed = n+1, listed || other.Owner == s.r.cfg.Owner
+			n++
+			listed = listed || other.Owner == s.r.cfg.Owner
 		}
 	}
 	if err == nil && !listed {
@@ -129,6 +131,6 @@ func (s *session) Instances(ctx context.Context) (int, error) {
 }
 
 func (s *session) Lost(ctx context.Context, loss Loss) error {
-	_, err := s.r.lose(ctx, loss)
+	_, err := s.r.recordLoss(ctx, loss)
 	return err
 }

@@ -25,7 +25,7 @@ func (k keeper) Read(ctx context.Context) (position.Snapshot, error) {
 	defer cancel()
 	snapshot, err := k.Durable.Read(ctx)
 	if err == nil && k.InMemory() {
-		k.r.untracked.Do(func() { k.warnUntracked(ctx) })
+		k.r.warnPositions.Do(func() { k.warnUntracked(ctx) })
 	}
 	return snapshot, k.r.storeError(ctx, "read the position", err)
 }

@@ -5,8 +5,8 @@ import "time"
 const (
 	// slowestFailure is how long a step of a source may take to fail. A later failure has another cause.
 	slowestFailure = 2 * time.Minute
-	// longestLoan is how long a receiver waits for a batch to come back. By then, another instance has it.
-	longestLoan = 15 * time.Minute
+	// maxRedelivery is how long a receiver waits for a batch to come back. By then, another instance has it.
+	maxRedelivery = 15 * time.Minute
 )
 
 // progress decides when a source that has failed works again. Connecting does not show that, since a source may connect
@@ -29,8 +29,8 @@ type attempt struct {
 	shrank                bool // the broker's backlog has shrunk, or is empty
 }
 
-// counted notes a call of [Sink.Waiting].
-func (p *progress) counted(waiting int64) {
+// noteCount notes a call of [Sink.Waiting].
+func (p *progress) noteCount(waiting int64) {
 	a := &p.attempt
 	if a.connected.IsZero() {
 		a.connected = time.Now()
@@ -44,8 +44,8 @@ func (p *progress) counted(waiting int64) {
 	a.waiting = waiting
 }
 
-// stored notes a batch that the source will now acknowledge.
-func (p *progress) stored() {
+// noteStored notes a batch that the source will now acknowledge.
+func (p *progress) noteStored() {
 	a := &p.attempt
 	a.lastStore = time.Now()
 	if a.firstStore.IsZero() {
@@ -53,8 +53,8 @@ func (p *progress) stored() {
 	}
 }
 
-// ended notes the end of a call, and whether the source itself has failed.
-func (p *progress) ended(failed bool) {
+// noteEnd notes the end of a call, and whether the source itself has failed.
+func (p *progress) noteEnd(failed bool) {
 	a := p.attempt
 	p.attempt = attempt{}
 	if !failed {
@@ -69,28 +69,30 @@ func (p *progress) ended(failed bool) {
 		*p = progress{}
 		return
 	}
-	if a.lastStore.Sub(a.firstStore) > p.trial() || time.Since(p.failedAt) > longestLoan {
-		p.failures = 0 // it has worked in between
+	workedInBetween := a.lastStore.Sub(a.firstStore) > p.probation() || time.Since(p.failedAt) > maxRedelivery
+	if workedInBetween {
+		p.failures = 0
 	}
 	p.failures++
-	p.failedAt, p.took = time.Now(), took
+	p.failedAt = time.Now()
+	p.took = took
 	p.unacked = !a.lastStore.IsZero()
 }
 
-// trial returns how long a source must outlast the step at which it failed. One slow failure may have any cause.
-func (p *progress) trial() time.Duration {
-	if p.failures == 1 && p.took > longestPause {
+// probation returns how long a source must outlast the step at which it failed. One slow failure may have any cause.
+func (p *progress) probation() time.Duration {
+	if p.failures == 1 && p.took > maxBackoff {
 		return 0
 	}
 	if p.attempt.shrank {
-		return longestPause
+		return maxBackoff
 	}
-	return p.took + longestPause
+	return p.took + maxBackoff
 }
 
-// proven reports whether the source has got past its last failure.
-func (p *progress) proven() bool {
-	if p.failures == 0 || time.Since(p.failedAt) > longestLoan {
+// recovered reports whether the source has got past its last failure.
+func (p *progress) recovered() bool {
+	if p.failures == 0 || time.Since(p.failedAt) > maxRedelivery {
 		return true
 	}
 	step := p.attempt.connected
@@ -100,5 +102,5 @@ func (p *progress) proven() bool {
 	case step.IsZero(): // the source stores before it counts
 		step = p.failedAt
 	}
-	return !step.IsZero() && time.Since(step) >= p.trial()
+	return !step.IsZero() && time.Since(step) >= p.probation()
 }

@@ -23,26 +23,13 @@ var (
 // A message is accepted when it is committed here. A failing database is [relay.Unavailable], and a full
 // backlog is [relay.Backpressure]. Call [Receiver.Close] after the relay has stopped.
 func (r *Receiver) Publish(ctx context.Context, messages []relay.Message) []error {
-	var err error
-	if r.identity.Load() == nil {
-		err = r.identify(ctx)
-	}
-	if err == nil {
-		err = r.checkOrigin(ctx)
-	}
-	if err == nil {
-		admitted := make([]message, 0, len(messages))
-		for i := range messages {
-			admitted = append(admitted, r.admit(event{Message: messages[i]})...)
-		}
-		err = r.store(ctx, batch{messages: admitted})
-	}
+	err := r.storeDirect(ctx, messages)
 	if !errors.Is(err, outbox.ErrInvalid) { // a report would make a producer's outbox look like a consumer's
 		r.reportSoon(ctx)
 	}
 	switch {
 	case err == nil:
-		r.works()
+		r.noteSuccess()
 		return nil
 	case errors.Is(err, errFull):
 		err = relay.Backpressure(err)
@@ -53,6 +40,23 @@ func (r *Receiver) Publish(ctx context.Context, messages []relay.Message) []erro
 		err = relay.Unavailable(err)
 	}
 	return slices.Repeat([]error{err}, len(messages))
+}
+
+// storeDirect stores messages that come straight from a relay.
+func (r *Receiver) storeDirect(ctx context.Context, messages []relay.Message) error {
+	if r.identity.Load() == nil {
+		if err := r.identify(ctx); err != nil {
+			return err
+		}
+	}
+	if err := r.checkOrigin(ctx); err != nil {
+		return err
+	}
+	admitted := make([]message, 0, len(messages))
+	for i := range messages {
+		admitted = append(admitted, r.admit(event{Message: messages[i]})...)
+	}
+	return r.store(ctx, batch{messages: admitted})
 }
 
 // KeepsOrder implements [relay.Orderer].

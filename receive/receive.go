@@ -108,8 +108,12 @@ const (
 
 func (c Config) withDefaults(prefix string) (Config, error) {
 	var errs []error
-	c.Name, c.Logger = cmp.Or(c.Name, prefix), cmp.Or(c.Logger, slog.Default())
-	c.Plain = c.Plain || c.NewIDs || c.IDHeader != "" || c.KeyHeader != "" || c.TypeHeader != ""
+	c.Name = cmp.Or(c.Name, prefix)
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.MaxBacklog = cmp.Or(c.MaxBacklog, 100_000)
+	c.MaxPayload = cmp.Or(c.MaxPayload, 4<<20)
+	namesHeader := c.IDHeader != "" || c.KeyHeader != "" || c.TypeHeader != ""
+	c.Plain = c.Plain || c.NewIDs || namesHeader
 	if c.Owner == "" {
 		host, _ := os.Hostname() // the owner is unique without it
 		c.Owner = fmt.Sprintf("%.24s-%d-%08x", host, os.Getpid(), rand.Uint32())
@@ -120,10 +124,10 @@ func (c Config) withDefaults(prefix string) (Config, error) {
 	if fit(c.Owner, maxOwner) != c.Owner {
 		errs = append(errs, fmt.Errorf("owner is not text of at most %d bytes: choose another", maxOwner))
 	}
-	if c.MaxBacklog = cmp.Or(c.MaxBacklog, 100_000); c.MaxBacklog < 0 {
+	if c.MaxBacklog < 0 {
 		errs = append(errs, fmt.Errorf("max backlog is %d: give a number of messages above 0", c.MaxBacklog))
 	}
-	if c.MaxPayload = cmp.Or(c.MaxPayload, 4<<20); c.MaxPayload < 1024 {
+	if c.MaxPayload < 1024 {
 		errs = append(errs, fmt.Errorf("max payload is %d: give at least 1024 bytes", c.MaxPayload))
 	}
 	return c, errors.Join(errs...)
@@ -140,9 +144,9 @@ type Receiver struct {
 	witness   witness
 	// batches and counts shrink if the server limits the time or size of a statement.
 	batches, counts batchsize.Size
-	news            chan struct{} // asks for a report at once
-	unlisted        sync.Once     // logs that reports fail
-	untracked       sync.Once     // logs that positions stay in memory
+	reportNow       chan struct{} // asks for a report at once
+	warnReports     sync.Once     // logs that reports fail
+	warnPositions   sync.Once     // logs that positions stay in memory
 	others          sync.Map      // the places of outboxes that are known to be others
 	insisting       atomic.Int64  // the calls of Insist that have failed, and try again
 	unmixed         atomic.Bool   // Publish has found no producer in the outbox
@@ -183,7 +187,7 @@ func New(o *outbox.Outbox, cfg Config) (*Receiver, error) {
 	}
 	log := cfg.Logger.With("consumer", cfg.Name)
 	return &Receiver{
-		cfg: cfg, log: log, outbox: o, writer: writer, news: make(chan struct{}, 1),
+		cfg: cfg, log: log, outbox: o, writer: writer, reportNow: make(chan struct{}, 1),
 		witness:   witness{checking: make(chan struct{}, 1)},
 		positions: position.NewDurable(position.TableOf(o.Dialect(), o.Store(), o.DB()), cfg.Owner, log),
 		state:     outbox.ReceiverState{Owner: cfg.Owner, Consumer: cfg.Name, Waiting: -1},

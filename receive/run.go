@@ -14,10 +14,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/startup"
 )
 
-// The bounds of the pause after a failure.
+// The bounds of the backoff after a failure.
 const (
-	shortestPause = 100 * time.Millisecond
-	longestPause  = 5 * time.Second
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 5 * time.Second
 )
 
 // Run checks the database and stores messages from source until ctx ends. Then it returns nil.
@@ -42,37 +42,38 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 		}
 		return fmt.Errorf("receive: %w", err)
 	}
-	if !r.begin(describe(source)) {
-		return fmt.Errorf("receive: %w: the receiver is running already: make another", outbox.ErrInvalid)
+	if err := r.markRunning(describe(source)); err != nil {
+		return err
 	}
 	r.log.InfoContext(ctx, "receiver started", "source", source.String(), "owner", r.cfg.Owner)
 	var reports sync.WaitGroup
 	defer reports.Wait()
 	defer r.stopWatching(ctx)
 	reports.Go(func() { r.keepReporting(ctx) })
-	reports.Go(func() { r.tend(ctx) })
+	reports.Go(func() { r.maintain(ctx) })
 
 	for failures := 1; ; failures++ {
-		s, began := &session{r: r}, time.Now()
+		s := &session{r: r}
+		began := time.Now()
 		err := source.Receive(position.WithKeeper(ctx, keeper{r.positions, r}), s)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if time.Since(began) > longestPause {
+		if time.Since(began) > maxBackoff {
 			failures = 1
 		}
 		refused := s.refused.Load()
 		_, ofDatabase := errors.AsType[*outbox.Error](err)
 		r.change(func(*outbox.ReceiverState) {
 			r.warning = ""
-			r.progress.ended(refused == nil && !ofDatabase)
+			r.progress.noteEnd(refused == nil && !ofDatabase)
 		})
 		if refused != nil {
 			r.insist(ctx, refused)
 		} else {
-			r.failed(ctx, cmp.Or(err, errors.New("the source has ended")))
+			r.noteFailure(ctx, cmp.Or(err, errors.New("the source has ended")))
 		}
-		if !backoff.Sleep(ctx, backoff.Shared.Pause(failures, shortestPause, longestPause)) {
+		if !backoff.Sleep(ctx, backoff.Shared.Pause(failures, minBackoff, maxBackoff)) {
 			return nil
 		}
 	}
@@ -81,15 +82,17 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 // insist stores a refused batch, however long that takes. Only that shows that the database works
 // again. Asking the broker for the batch instead would use up its limit on redeliveries.
 func (r *Receiver) insist(ctx context.Context, refused *refusal) {
-	for try, err := 1, refused.err; err != nil && ctx.Err() == nil; try++ {
+	err := refused.err
+	for try := 1; err != nil && ctx.Err() == nil; try++ {
 		if errors.Is(err, position.ErrElsewhere) {
 			return // the source reads again from the position
 		}
 		if !errors.Is(err, errFull) {
-			r.failed(ctx, err)
+			r.noteFailure(ctx, err)
 		}
-		if backoff.Sleep(ctx, backoff.Shared.Pause(try, shortestPause, longestPause)) {
-			err = r.storeWhenRoom(ctx, refused.batch)
+		if !backoff.Sleep(ctx, backoff.Shared.Pause(try, minBackoff, maxBackoff)) {
+			return
 		}
+		err = r.storeWhenRoom(ctx, refused.batch)
 	}
 }

@@ -43,7 +43,7 @@ func (s *session) store(ctx context.Context, b batch) error {
 	err := s.r.storeWhenRoom(ctx, b)
 	switch {
 	case err == nil:
-		s.stored()
+		s.noteStored()
 	case !errors.Is(err, position.ErrElsewhere):
 		b.moves = slices.Clone(b.moves)
 		for i := range b.messages {
@@ -64,13 +64,13 @@ func (s *session) Insist(ctx context.Context, deliveries []Delivery) error {
 			return ctx.Err()
 		}
 	}
-	s.stored()
+	s.noteStored()
 	return nil
 }
 
-func (s *session) stored() {
-	s.r.change(func(*outbox.ReceiverState) { s.r.progress.stored() })
-	s.r.works()
+func (s *session) noteStored() {
+	s.r.change(func(*outbox.ReceiverState) { s.r.progress.noteStored() })
+	s.r.noteSuccess()
 }
 
 func (s *session) decode(deliveries []Delivery) []message {
@@ -83,13 +83,14 @@ func (s *session) decode(deliveries []Delivery) []message {
 
 func (s *session) Waiting(n int64) {
 	s.r.change(func(state *outbox.ReceiverState) {
-		state.Waiting, state.Joined = max(n, -1), true
+		state.Waiting = max(n, -1)
+		state.Joined = true
 		state.JoinedAt = earliest(state.JoinedAt, time.Now().UTC())
 		s.r.noteWaiting(state)
-		s.r.progress.counted(state.Waiting)
+		s.r.progress.noteCount(state.Waiting)
 	})
 	if s.refused.Load() == nil {
-		s.r.works()
+		s.r.noteSuccess()
 	}
 }
 

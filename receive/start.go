@@ -17,11 +17,11 @@ func (r *Receiver) prepare(ctx context.Context, source Source) (Source, error) {
 	if err := r.identify(ctx); err != nil {
 		return source, err
 	}
-	earlier, unread := r.outbox.Receivers(ctx)
-	if failure, _ := errors.AsType[*outbox.Error](unread); failure != nil && failure.Class != dialect.Other {
-		return source, unread
+	earlier, reportsErr := r.outbox.Receivers(ctx)
+	if failure, _ := errors.AsType[*outbox.Error](reportsErr); failure != nil && failure.Class != dialect.Other {
+		return source, reportsErr
 	}
-	if unread == nil && !hasReceived(earlier) {
+	if reportsErr == nil && !hasReceived(earlier) {
 		if err := r.refuseMixed(ctx); err != nil {
 			return source, err
 		}
@@ -30,29 +30,32 @@ func (r *Receiver) prepare(ctx context.Context, source Source) (Source, error) {
 		}
 	}
 	// Read the positions before the first report, which deletes the old reports that can make them stale.
-	if _, err := r.positions.Read(ctx); err != nil && unread == nil {
+	if _, err := r.positions.Read(ctx); err != nil && reportsErr == nil {
 		return source, r.wrap("read the position", err)
 	}
-	r.recall(earlier, describe(source))
-	return r.atStart(ctx, source, earlier, unread == nil), nil
+	r.inheritPast(earlier, describe(source))
+	return r.atStart(ctx, source, earlier, reportsErr == nil), nil
 }
 
 // atStart returns the source, set to the consumer's start. The receivers' reports carry that start from one run to
 // the next, and show whether the consumer is new, if they could be read.
-func (r *Receiver) atStart(ctx context.Context, source Source, earlier []outbox.ReceiverState, read bool) Source {
+func (r *Receiver) atStart(ctx context.Context, source Source, earlier []outbox.ReceiverState, reportsRead bool) Source {
 	starter, ok := source.(Starter)
 	if !ok {
 		return source
 	}
-	start, isNew := r.cfg.Start, read
+	start := r.cfg.Start
+	ranBefore := false
 	for _, s := range earlier {
-		if s.Consumer == r.cfg.Name && s.Source != "" {
-			if isNew = false; !s.Start.IsZero() && s.Start.Before(start) {
-				start = s.Start
-			}
+		if s.Consumer != r.cfg.Name || s.Source == "" {
+			continue
+		}
+		ranBefore = true
+		if !s.Start.IsZero() && s.Start.Before(start) {
+			start = s.Start
 		}
 	}
-	if isNew {
+	if reportsRead && !ranBefore {
 		from := "the oldest message"
 		if !start.IsZero() {
 			from = start.UTC().Format(time.RFC3339)

@@ -3,6 +3,7 @@ package receive
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"time"
 
@@ -28,13 +29,16 @@ func (r *Receiver) State() outbox.ReceiverState {
 	return r.state
 }
 
+// change calls f with the lock held. It asks for a report if a failure begins or ends.
 func (r *Receiver) change(f func(*outbox.ReceiverState)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	failed := r.state.Failure != ""
-	if f(&r.state); failed != (r.state.Failure != "") {
+	wasFailing := r.state.Failure != ""
+	f(&r.state)
+	failing := r.state.Failure != ""
+	if failing != wasFailing {
 		select {
-		case r.news <- struct{}{}:
+		case r.reportNow <- struct{}{}:
 		default:
 		}
 	}
@@ -43,32 +47,35 @@ func (r *Receiver) change(f func(*outbox.ReceiverState)) {
 // describe returns a source's description in a form that a report keeps whole.
 func describe(source Source) string { return fit(source.String(), 300) }
 
-// begin marks the receiver as running, and reports whether it was not.
-func (r *Receiver) begin(source string) (ok bool) {
-	r.change(func(s *outbox.ReceiverState) {
-		if ok = !s.Running; ok {
-			s.Running, s.Source = true, source
-		}
-	})
-	return ok
+// markRunning marks the receiver as running. It fails if it is already.
+func (r *Receiver) markRunning(source string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.state.Running {
+		return fmt.Errorf("receive: %w: the receiver is running already: make another", outbox.ErrInvalid)
+	}
+	r.state.Running = true
+	r.state.Source = source
+	return nil
 }
 
-// failed notes a failure. It logs the first, and then one a minute.
-func (r *Receiver) failed(ctx context.Context, err error) {
+// noteFailure notes a failure. It logs the first, and then one a minute.
+func (r *Receiver) noteFailure(ctx context.Context, err error) {
 	r.change(func(s *outbox.ReceiverState) {
 		if s.Failure == "" || time.Since(r.loggedAt) >= logEvery {
 			r.loggedAt = time.Now()
 			r.log.WarnContext(ctx, "receiver failed, and tries again", "error", err)
 		}
-		s.Failure, s.Waiting = err.Error(), -1
+		s.Failure = err.Error()
+		s.Waiting = -1
 	})
 }
 
-// works notes the end of a failure. The source's warning stays.
-func (r *Receiver) works() {
+// noteSuccess notes the end of a failure. The source's warning stays.
+func (r *Receiver) noteSuccess() {
 	r.change(func(s *outbox.ReceiverState) {
-		proven := r.progress.proven() || s.Full // a full receiver has nothing to acknowledge
-		if !proven || r.insisting.Load() > 0 {
+		recovered := r.progress.recovered() || s.Full // a full receiver has nothing to acknowledge
+		if !recovered || r.insisting.Load() > 0 {
 			return
 		}
 		if s.Failure != "" && r.warning == "" {
@@ -88,7 +95,8 @@ func (r *Receiver) warn(err error) {
 		if r.warning != err.Error() {
 			r.log.Warn("receiver gets only some messages", "error", err)
 		}
-		r.warning, s.Failure = err.Error(), err.Error()
+		r.warning = err.Error()
+		s.Failure = r.warning
 	})
 }
 
@@ -98,7 +106,7 @@ func (r *Receiver) keepReporting(ctx context.Context) {
 		r.report(ctx)
 		select {
 		case <-ctx.Done():
-		case <-r.news:
+		case <-r.reportNow:
 		case <-time.After(reportEvery):
 		}
 	}
@@ -143,10 +151,15 @@ func (r *Receiver) report(ctx context.Context) {
 	defer cancel()
 	tracking := position.Tracking{Tracks: !r.positions.InMemory()}
 	err := reporter.Report(ctx, r.outbox.DB(), r.cfg.Owner, reportText(r.State(), tracking), reportKept)
-	if class := r.outbox.Dialect().Classify(err); err == nil || ctx.Err() != nil || class != dialect.Missing && class != dialect.Other {
+	if err == nil || ctx.Err() != nil {
 		return
 	}
-	r.unlisted.Do(func() {
+	class := r.outbox.Dialect().Classify(err)
+	needsOperator := class == dialect.Missing || class == dialect.Other
+	if !needsOperator {
+		return
+	}
+	r.warnReports.Do(func() {
 		const line = "receiver does not show in `outbox status`: run `outbox migrate`, and apply `outbox schema --grants` again"
 		r.log.WarnContext(ctx, shell.Address(line, shell.Selector(r.outbox.Tables())), "error", err)
 	})
@@ -162,7 +175,8 @@ func reportText(state outbox.ReceiverState, tracking position.Tracking) string {
 		for _, field := range []*string{&s.Consumer, &s.Source, &s.Failure} {
 			*field = text.Clip(strings.ToValidUTF8(*field, "�"), most)
 		}
-		if encoded, _ := json.Marshal(s); len(encoded) <= optional.MaxReport { //nolint:errchkjson // strings and numbers always encode
+		encoded, _ := json.Marshal(s) //nolint:errchkjson // strings and numbers always encode
+		if len(encoded) <= optional.MaxReport {
 			return string(encoded)
 		}
 	}

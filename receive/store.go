@@ -39,7 +39,10 @@ type batch struct {
 func (r *Receiver) storeWhenRoom(ctx context.Context, b batch) error {
 	for n := 1; ; n++ {
 		err := r.store(ctx, b)
-		if !errors.Is(err, errFull) || !backoff.Sleep(ctx, backoff.Shared.Pause(n, shortestPause, time.Second)) {
+		if !errors.Is(err, errFull) {
+			return err
+		}
+		if !backoff.Sleep(ctx, backoff.Shared.Pause(n, minBackoff, time.Second)) {
 			return err
 		}
 	}
@@ -55,7 +58,8 @@ func (r *Receiver) store(ctx context.Context, b batch) error {
 	if len(b.moves) > 0 {
 		passage = r.positions.Passage(ctx, b.moves)
 	}
-	comesBack := passage != nil && r.positions.Trusted()
+	// A trusted position brings lost messages back. Without one, the witness must notice their loss.
+	needsWitness := passage == nil || !r.positions.Trusted()
 	for rest := b.messages; len(rest) > 0; {
 		var part []message
 		var fresh []outbox.Message
@@ -69,7 +73,7 @@ func (r *Receiver) store(ctx context.Context, b batch) error {
 			return r.storeError(ctx, "store", err)
 		}
 		r.announce(ctx, fresh, len(part))
-		if len(fresh) > 0 && !comesBack {
+		if len(fresh) > 0 && needsWitness {
 			r.watch(commitOf(fresh)) //nolint:contextcheck // the checks outlive the call
 		}
 		rest = rest[len(part):]
@@ -80,12 +84,12 @@ func (r *Receiver) store(ctx context.Context, b batch) error {
 // storePart stores messages in one transaction, and returns those that were new. The passage may be nil.
 func (r *Receiver) storePart(ctx context.Context, part []message, passage *position.Passage, last bool) (fresh []outbox.Message, err error) {
 	if passage == nil {
-		return r.writeAgain(ctx, part, nil)
+		return r.writeWithRetry(ctx, part, nil)
 	}
 	reading, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err = passage.Step(reading, last, func(move position.Write) (err error) {
-		fresh, err = r.writeAgain(ctx, part, move)
+		fresh, err = r.writeWithRetry(ctx, part, move)
 		return err
 	})
 	return fresh, err
@@ -118,7 +122,9 @@ func (r *Receiver) reserve(ctx context.Context, n int) error {
 	room = min(int(limit-stats.Ready), r.cfg.MaxBacklog/10+1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.room, r.state.Full = room-n, room <= 0; r.state.Full {
+	r.room = room - n
+	r.state.Full = room <= 0
+	if r.state.Full {
 		return errFull
 	}
 	return nil
@@ -126,10 +132,13 @@ func (r *Receiver) reserve(ctx context.Context, n int) error {
 
 // announce counts the messages of a transaction, and wakes the relay for those that were new.
 func (r *Receiver) announce(ctx context.Context, fresh []outbox.Message, all int) {
-	keys, bad, last := make([]string, len(fresh)), 0, 0
+	keys := make([]string, len(fresh))
+	var bad, lastBad int
 	for i := range fresh {
-		if keys[i] = fresh[i].Key; fresh[i].Type == reserved.Undecodable {
-			bad, last = bad+1, i
+		keys[i] = fresh[i].Key
+		if fresh[i].Type == reserved.Undecodable {
+			bad++
+			lastBad = i
 		}
 	}
 	if len(keys) > 0 {
@@ -141,12 +150,12 @@ func (r *Receiver) announce(ctx context.Context, fresh []outbox.Message, all int
 		s.Duplicates += int64(all - len(fresh))
 	})
 	if bad > 0 {
-		r.noteUndecodable(ctx, &fresh[last])
+		r.noteUndecodable(ctx, &fresh[lastBad])
 	}
 }
 
-// writeAgain calls write until it meets no conflict.
-func (r *Receiver) writeAgain(ctx context.Context, messages []message, move position.Write) (fresh []outbox.Message, err error) {
+// writeWithRetry calls write until it meets no conflict.
+func (r *Receiver) writeWithRetry(ctx context.Context, messages []message, move position.Write) (fresh []outbox.Message, err error) {
 	err = r.retry(ctx, func() error {
 		fresh, err = r.write(ctx, messages, move)
 		return err
@@ -158,7 +167,7 @@ func (r *Receiver) writeAgain(ctx context.Context, messages []message, move posi
 func (r *Receiver) retry(ctx context.Context, run func() error) error {
 	for try := 1; ; try++ {
 		err := run()
-		if try == tries || !r.conflict(ctx, err) {
+		if try == tries || !r.isConflict(ctx, err) {
 			return err
 		}
 		if !backoff.Sleep(ctx, backoff.Shared.Retry(try, 10*time.Millisecond, time.Second)) {
@@ -167,8 +176,8 @@ func (r *Receiver) retry(ctx context.Context, run func() error) error {
 	}
 }
 
-// conflict reports whether the same transaction may succeed at once.
-func (r *Receiver) conflict(ctx context.Context, err error) bool {
+// isConflict reports whether the same transaction may succeed at once.
+func (r *Receiver) isConflict(ctx context.Context, err error) bool {
 	return r.outbox.Dialect().Classify(err) == dialect.Conflict && !batchsize.OverLimit(ctx, r.outbox.Store(), err)
 }
 
@@ -176,7 +185,8 @@ func (r *Receiver) conflict(ctx context.Context, err error) bool {
 func (r *Receiver) write(ctx context.Context, messages []message, move position.Write) (fresh []outbox.Message, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if messages, err = r.dropFormer(ctx, messages); err != nil {
+	messages, err = r.dropFormer(ctx, messages)
+	if err != nil {
 		return nil, err
 	}
 	tx, end, err := dialect.Begin(ctx, r.outbox.Dialect(), r.outbox.DB(), nil)
@@ -194,7 +204,8 @@ func (r *Receiver) write(ctx context.Context, messages []message, move position.
 	}
 	// Record before inserting. That waits for any instance that is storing the same messages, so
 	// that later ones get a higher seq.
-	if fresh, err = r.record(ctx, tx, messages); err != nil {
+	fresh, err = r.record(ctx, tx, messages)
+	if err != nil {
 		return nil, err
 	}
 	if _, err := r.writer.Enqueue(ctx, tx, fresh...); err != nil {

@@ -14,31 +14,31 @@ import (
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 )
 
-// page is how many parked messages are read at a time. It is small because their payloads are read too.
-const page = 20
+// pageSize is how many parked messages are read at a time. It is small because their payloads are read too.
+const pageSize = 20
 
-// kept is a delivery without its body. Its texts are bytes, because JSON would change those that are not UTF-8.
-type kept struct {
+// storedDelivery is a delivery without its body. Its texts are bytes, because JSON would change those that are not UTF-8.
+type storedDelivery struct {
 	Topic, Key, ID      []byte
 	UniqueID            bool
 	Attributes, Headers [][2][]byte
 }
 
-// keep returns the value of the header [reserved.Delivery].
-func keep(d *Delivery) string {
+// marshalDelivery returns the value of the header [reserved.Delivery].
+func marshalDelivery(d *Delivery) string {
 	pairs := func(list []cloudevents.Attribute) (pairs [][2][]byte) {
 		for _, a := range list {
 			pairs = append(pairs, [2][]byte{[]byte(a.Name), []byte(a.Value)})
 		}
 		return pairs
 	}
-	encoded, _ := json.Marshal(kept{[]byte(d.Topic), []byte(d.Key), []byte(d.ID), d.UniqueID, pairs(d.Attributes), pairs(d.Headers)}) //nolint:errchkjson // bytes always encode
+	encoded, _ := json.Marshal(storedDelivery{[]byte(d.Topic), []byte(d.Key), []byte(d.ID), d.UniqueID, pairs(d.Attributes), pairs(d.Headers)}) //nolint:errchkjson // bytes always encode
 	return string(encoded)
 }
 
-// restore returns the delivery that an undecodable message was made of.
-func restore(m *outbox.Parked, headers map[string]string) *Delivery {
-	k := kept{Topic: []byte(m.Topic), ID: []byte(uuid.UUID(m.ID).String())}
+// unmarshalDelivery returns the delivery that an undecodable message was made of.
+func unmarshalDelivery(m *outbox.Parked, headers map[string]string) *Delivery {
+	k := storedDelivery{Topic: []byte(m.Topic), ID: []byte(uuid.UUID(m.ID).String())}
 	_ = json.Unmarshal([]byte(headers[reserved.Delivery]), &k) // an older release kept only the headers
 	list := func(pairs [][2][]byte) (list []cloudevents.Attribute) {
 		for _, p := range pairs {
@@ -71,16 +71,28 @@ func (r *Receiver) noteUndecodable(ctx context.Context, m *outbox.Message) {
 // redecode decodes the undecodable messages again that an operator has requeued, in the order in which they came. It
 // stores the results, and then discards the old messages.
 func (r *Receiver) redecode(ctx context.Context) error {
-	ids, err := r.requeued(ctx)
-	for n := 0; len(ids) > n && err == nil; { // a requeue that is under way changes one lane after another
-		n = len(ids)
-		ids, err = r.requeued(ctx)
+	ids, err := r.allRequeued(ctx)
+	if err != nil {
+		return err
 	}
-	for len(ids) > 0 && err == nil {
-		n := min(len(ids), page)
-		err, ids = r.replace(ctx, ids[:n]), ids[n:]
+	for some := range slices.Chunk(ids, pageSize) {
+		if err := r.replace(ctx, some); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
+}
+
+// allRequeued calls requeued until the list stops growing. A requeue that is under way changes one lane after another.
+func (r *Receiver) allRequeued(ctx context.Context) ([]uuid.UUID, error) {
+	seen := 0
+	for {
+		ids, err := r.requeued(ctx)
+		if err != nil || len(ids) <= seen {
+			return ids, err
+		}
+		seen = len(ids)
+	}
 }
 
 // requeued lists the messages that wait to be decoded again, in order.
@@ -89,9 +101,12 @@ func (r *Receiver) requeued(ctx context.Context) (ids []uuid.UUID, _ error) {
 	for after := int64(0); ; {
 		list, err := r.parked(ctx, outbox.Filter{Type: reserved.Undecodable, States: []string{outbox.Retry}}, after)
 		for i := range list {
-			ids, seqs[list[i].ID], after = append(ids, list[i].ID), list[i].Seq, list[i].Pos
+			m := &list[i]
+			ids = append(ids, m.ID)
+			seqs[m.ID] = m.Seq
+			after = m.Pos
 		}
-		if len(list) < page || err != nil {
+		if len(list) < pageSize || err != nil {
 			slices.SortFunc(ids, func(a, b uuid.UUID) int { return cmp.Compare(seqs[a], seqs[b]) })
 			return ids, err
 		}
@@ -108,9 +123,11 @@ func (r *Receiver) replace(ctx context.Context, ids []uuid.UUID) error {
 	var messages []message
 	var old []uuid.UUID
 	for i := range list {
+		m := &list[i]
 		var headers map[string]string
-		if m := &list[i]; json.Unmarshal([]byte(m.Headers), &headers) == nil && reserved.Redecodes(headers) {
-			decoded := r.decode(restore(m, headers), uuid.NewSHA1(m.ID, []byte("again")))
+		err := json.Unmarshal([]byte(m.Headers), &headers)
+		if err == nil && reserved.Redecodes(headers) {
+			decoded := r.decode(unmarshalDelivery(m, headers), uuid.NewSHA1(m.ID, []byte("again")))
 			markEdited(decoded, headers[reserved.Edited])
 			messages = append(messages, decoded...)
 			old = append(old, m.ID)
@@ -145,5 +162,5 @@ func markEdited(decoded []message, edits string) {
 func (r *Receiver) parked(ctx context.Context, f outbox.Filter, after int64) ([]outbox.Parked, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return r.outbox.Parked(ctx, f, after, page)
+	return r.outbox.Parked(ctx, f, after, pageSize)
 }

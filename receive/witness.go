@@ -18,8 +18,8 @@ import (
 const (
 	// commitsKept is how long a witness remembers a commit. An inbox remembers for at least seven days.
 	commitsKept = 6 * 24 * time.Hour
-	// mostCommits is how many checked commits a witness keeps apart. It merges older ones.
-	mostCommits = 2000
+	// maxCommits is how many checked commits a witness keeps apart. It merges older ones.
+	maxCommits = 2000
 	// newestCommits is how many commits a witness checks again. Concurrent commits may reach the log in another order.
 	newestCommits = 16
 )
@@ -121,22 +121,22 @@ func (r *Receiver) checkCommits(ctx context.Context) error {
 	w.mu.Unlock()
 	fresh := len(all) - len(w.checked)
 
-	_, gone, err := r.sift(ctx, all[max(0, len(w.checked)-newestCommits):])
+	_, gone, err := r.splitByInbox(ctx, all[max(0, len(w.checked)-newestCommits):])
 	if err == nil && len(gone) > 0 {
 		all, err = r.reportGone(ctx, all)
 	}
 	if err != nil {
 		return r.storeError(ctx, "check the last commits", err)
 	}
-	w.checked = thin(all)
+	w.checked = mergeOldest(all)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.fresh = slices.Delete(w.fresh, 0, fresh)
 	return nil
 }
 
-// sift splits commits into those that the inbox has, and the others.
-func (r *Receiver) sift(ctx context.Context, commits []commit) (kept, gone []commit, _ error) {
+// splitByInbox splits commits into those that the inbox has, and the others.
+func (r *Receiver) splitByInbox(ctx context.Context, commits []commit) (kept, gone []commit, _ error) {
 	for some := range slices.Chunk(commits, optional.MaxRecorded) {
 		ids := make([]uuid.UUID, len(some))
 		for i, c := range some {
@@ -159,7 +159,7 @@ func (r *Receiver) sift(ctx context.Context, commits []commit) (kept, gone []com
 
 // reportGone records one loss for the commits that are gone. It returns the others, and the commit of the notice.
 func (r *Receiver) reportGone(ctx context.Context, all []commit) ([]commit, error) {
-	kept, gone, err := r.sift(ctx, all)
+	kept, gone, err := r.splitByInbox(ctx, all)
 	if err != nil || len(gone) == 0 {
 		return kept, err
 	}
@@ -174,7 +174,7 @@ func (r *Receiver) reportGone(ctx context.Context, all []commit) ([]commit, erro
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return nil, err
 	}
-	span.id, err = r.lose(ctx, span.loss(gone[0] == all[0]))
+	span.id, err = r.recordLoss(ctx, span.loss(gone[0] == all[0]))
 	if err != nil {
 		return nil, err
 	}
@@ -193,9 +193,9 @@ func (c commit) loss(oldest bool) Loss {
 	return Loss{ID: fmt.Sprint("commits ", c.id, " ", c.last.UnixNano()), Reason: reason}
 }
 
-// thin merges the older commits in pairs, until at most [mostCommits] are left.
-func thin(commits []commit) []commit {
-	for len(commits) > mostCommits {
+// mergeOldest merges the older commits in pairs, until at most [maxCommits] are left.
+func mergeOldest(commits []commit) []commit {
+	for len(commits) > maxCommits {
 		pairs := len(commits) / 4
 		for i := range pairs {
 			commits[i] = commits[2*i].join(commits[2*i+1])

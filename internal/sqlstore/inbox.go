@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -22,6 +23,16 @@ func RecordAll(ctx context.Context, s dialect.Store, tx dialect.Tx, consumer str
 		fresh = append(fresh, more...)
 	}
 	return fresh, nil
+}
+
+// LockOrder returns the ids of n messages, sorted and distinct, so that all instances lock them in the same order.
+// It also returns the index of each id's first message.
+func LockOrder(n int, idOf func(i int) string) (ids []string, first map[string]int) {
+	first = make(map[string]int, n)
+	for i := n - 1; i >= 0; i-- {
+		first[idOf(i)] = i
+	}
+	return slices.Sorted(maps.Keys(first)), first
 }
 
 // RecordEach records the ids one by one.

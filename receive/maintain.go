@@ -1,0 +1,45 @@
+package receive
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/backoff"
+)
+
+// maintain calls maintainOnce until ctx ends. It waits for longer after a slow call, so that its cost stays small in any outbox.
+func (r *Receiver) maintain(ctx context.Context) {
+	var logged time.Time
+	interval := reportEvery
+	for ctx.Err() == nil {
+		began := time.Now()
+		err := r.maintainOnce(ctx, 2*interval)
+		if err != nil && ctx.Err() == nil && time.Since(logged) >= 10*logEvery {
+			logged = time.Now()
+			r.log.WarnContext(ctx, "receiver cannot look for losses and requeued messages, and tries again", "error", err)
+		}
+		interval = min(max(reportEvery, 20*time.Since(began)), logEvery)
+		backoff.Sleep(ctx, interval)
+	}
+}
+
+// maintainOnce counts the losses, looks for a producer's messages among those settled lately, and decodes requeued messages again.
+func (r *Receiver) maintainOnce(ctx context.Context, lately time.Duration) error {
+	brief, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	stats, err := r.outbox.Store().Stats(brief, r.outbox.DB(), 1)
+	if err != nil {
+		return r.wrap("count messages", err)
+	}
+	if r.positions.InMemory() {
+		_, _ = r.positions.Read(brief) // finds the table after a migration; a source that needs it reports failures
+	}
+	lossErr := r.countLosses(brief, stats)
+	mixedErr := r.reportMixed(brief, lately)
+	var decodeErr error
+	if stats.Retry > 0 {
+		decodeErr = r.redecode(ctx)
+	}
+	return errors.Join(lossErr, mixedErr, decodeErr)
+}
