@@ -21,12 +21,13 @@ func (c *Consumer) Publish(ctx context.Context, messages []relay.Message) []erro
 	c.started.Store(true)
 	c.identity.Reached(ctx)
 	if handling.CallOf(ctx).Batch {
-		return slices.Repeat([]error{c.attempt(ctx, messages...)}, len(messages))
+		err := c.attempt(ctx, messages...)
+		return slices.Repeat([]error{err}, len(messages))
 	}
 	errs := make([]error, len(messages))
 	for i, m := range messages {
-		if c.revised(&m) {
-			errs[i] = c.inTurn(ctx, m)
+		if c.byRevision(&m) {
+			errs[i] = c.attemptInOrder(ctx, m)
 		} else {
 			errs[i] = c.attempt(ctx, m)
 		}
@@ -42,7 +43,9 @@ func (*Consumer) OneByOne(string) bool { return true }
 func (c *Consumer) Classify(_, messageType string) relay.Class {
 	h := c.handlerOf(messageType)
 	class := relay.Class{Name: messageType, CountsTimeouts: true, Rules: &h.rules}
-	if h.run != nil && len(c.handlers) == 1 && h.rules.Calls == 0 && !h.batches {
+	onlyHandler := h.run != nil && len(c.handlers) == 1
+	ownLimits := h.rules.Calls != 0 || h.batches
+	if onlyHandler && !ownLimits {
 		class.Name = ""
 	}
 	return class
@@ -61,38 +64,41 @@ func (c *Consumer) apply(ctx context.Context, messages []relay.Message) ([]Outco
 	m := &messages[0]
 	h := c.handlerOf(m.Type)
 	if h.run == nil {
-		if err := c.unknown(ctx, m); err != nil {
+		if err := c.handleUnknown(ctx, m); err != nil {
 			return nil, err
 		}
-		if !c.revised(m) { // otherwise its revision counts
+		if !c.byRevision(m) { // otherwise its revision counts
 			return []Outcome{Skipped}, nil
 		}
 	}
 	var late error
-	if h.timeout < h.rules.Timeout {
+	if h.timeout < h.rules.Timeout { // the relay's timeout also covers earlier revisions of other types
 		var cancel context.CancelFunc
 		late = fmt.Errorf("the handler took longer than its timeout, %v", h.timeout)
 		ctx, cancel = context.WithTimeoutCause(ctx, h.timeout, late)
 		defer cancel()
 	}
 	if c.outbox.Dialect().Capabilities().SingleWriter {
-		defer c.budget.pacer.begin(ctx)()
+		end := c.budget.pacer.begin(ctx)
+		defer end()
 	}
 	t := &transaction{consumer: c, handler: h, messages: messages, step: c.trail(ctx).Next()}
 	if err := t.run(handling.WithTimeout(ctx)); err != nil {
-		if late != nil && errors.Is(context.Cause(ctx), late) && !errors.Is(err, late) {
+		timedOut := late != nil && errors.Is(context.Cause(ctx), late)
+		if timedOut && !errors.Is(err, late) {
 			err = fmt.Errorf("%w: %w", late, err)
 		}
-		return nil, t.judge(ctx, err)
+		return nil, t.markError(ctx, err)
 	}
 	if len(t.fresh) > 0 {
-		t.step.Committed(ctx, t.witness())
+		t.step.Committed(ctx, t.firstFreshID())
 	} else {
 		c.trail(ctx).Found(ctx, t.ids...)
 	}
 	outcomes := slices.Repeat([]Outcome{Duplicate}, len(messages))
 	for _, i := range t.fresh {
-		if outcomes[i] = Handled; h.run == nil {
+		outcomes[i] = Handled
+		if h.run == nil {
 			outcomes[i] = Skipped
 		}
 	}

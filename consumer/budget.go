@@ -75,8 +75,8 @@ func (b *budget) size() (int, optional.Usage) {
 }
 
 const (
-	// lookEvery is how often a waiting handler looks at the pool, whose other users send no signal.
-	lookEvery = 10 * time.Millisecond
+	// pollInterval is how often a waiting handler looks at the pool, whose other users send no signal.
+	pollInterval = 10 * time.Millisecond
 	// warnAfter is the wait for the pool that is worth a line in the log.
 	warnAfter = 5 * time.Second
 )
@@ -84,52 +84,93 @@ const (
 // enter waits until h may run. Call leave when it has ended.
 func (b *budget) enter(ctx context.Context, h *handler, log *slog.Logger) (leave func(), err error) {
 	w := &waiter{h, make(chan struct{})}
-	leave = func() { b.change(func() { b.running, h.running = b.running-1, h.running-1 }) }
-	b.change(func() { b.waiting = append(b.waiting, w) })
+	leave = func() { b.leave(h) }
+	b.enqueue(w)
 	select {
 	case <-w.admitted:
 		return leave, nil
 	default:
 	}
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	for began := time.Now(); ; {
+	began := time.Now()
+	for {
 		select {
 		case <-w.admitted:
 			return leave, nil
 		case <-tick.C:
-			b.change(func() {
-				if time.Since(began) >= warnAfter {
-					b.warn(ctx, log)
-				}
-			})
+			b.poll(ctx, time.Since(began), log)
 		case <-ctx.Done():
-			b.change(func() {
-				if i := slices.Index(b.waiting, w); i >= 0 {
-					b.waiting, err = slices.Delete(b.waiting, i, i+1), context.Cause(ctx)
-				}
-			})
-			return leave, err
+			withdrawn := b.withdraw(w)
+			if !withdrawn {
+				return leave, nil
+			}
+			return leave, context.Cause(ctx)
 		}
 	}
 }
 
-// change calls f with the lock held, and then admits the handlers that fit.
+// enqueue adds a waiter, which may be admitted at once.
+func (b *budget) enqueue(w *waiter) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.waiting = append(b.waiting, w)
+	b.admit()
+}
+
+// poll admits the handlers for which the pool has room by now, and warns of a long wait.
+func (b *budget) poll(ctx context.Context, waited time.Duration, log *slog.Logger) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if waited >= warnAfter {
+		b.warn(ctx, log)
+	}
+	b.admit()
+}
+
+// withdraw removes a waiter. It reports false if that has been admitted meanwhile.
+func (b *budget) withdraw(w *waiter) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	i := slices.Index(b.waiting, w)
+	if i >= 0 {
+		b.waiting = slices.Delete(b.waiting, i, i+1)
+	}
+	b.admit()
+	return i >= 0
+}
+
+// leave frees the place of a run of h.
+func (b *budget) leave(h *handler) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.running--
+	h.running--
+	b.admit()
+}
+
+// admit admits the waiting handlers that fit. The caller holds the lock.
 //
 // The handler with the fewest runs goes first. Where consumers share the pool, the last place is kept for a
 // handler that has no run. While the pool is nearly full, only one handler runs, so that its other users catch up.
-func (b *budget) change(f func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if f(); len(b.waiting) == 0 {
+func (b *budget) admit() {
+	if len(b.waiting) == 0 {
 		return
 	}
-	for size, u := b.size(); len(b.waiting) > 0 && b.running < size && (b.running == 0 || u.Has(2)); u.InUse++ {
-		w := slices.MinFunc(b.waiting, func(x, y *waiter) int { return x.handler.running - y.handler.running })
-		if b.consumers > 1 && b.running == size-1 && w.handler.running > 0 {
+	size, usage := b.size()
+	for len(b.waiting) > 0 && b.running < size {
+		nearlyFull := !usage.Has(2)
+		if nearlyFull && b.running > 0 {
 			return
 		}
-		b.running, w.handler.running = b.running+1, w.handler.running+1
+		w := slices.MinFunc(b.waiting, func(x, y *waiter) int { return x.handler.running - y.handler.running })
+		lastSharedPlace := b.consumers > 1 && b.running == size-1
+		if lastSharedPlace && w.handler.running > 0 {
+			return
+		}
+		b.running++
+		w.handler.running++
+		usage.InUse++
 		b.waiting = slices.DeleteFunc(b.waiting, func(other *waiter) bool { return other == w })
 		close(w.admitted)
 	}

@@ -64,6 +64,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/trail"
@@ -121,6 +122,7 @@ type Consumer struct {
 	outbox     *outbox.Outbox
 	inbox      *inbox.Inbox
 	records    trail.Inbox
+	usesFlags  bool // transactions write flags; see early.go
 	receiver   *receive.Receiver
 	handlers   map[string]*handler
 	others     handler // for types without a handler
@@ -148,7 +150,9 @@ func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Cons
 		return nil, err
 	}
 	prepare := func(try context.Context) error {
-		if err := o.Check(try); !errors.Is(err, outbox.ErrNotReady) || errors.Is(err, outbox.ErrMoved) {
+		err := o.Check(try)
+		needsMigration := errors.Is(err, outbox.ErrNotReady) && !errors.Is(err, outbox.ErrMoved)
+		if !needsMigration {
 			return err
 		}
 		if _, err := o.Migrate(ctx); err != nil { // it may take longer than a try
@@ -171,8 +175,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if cfg.Name == reserved.Receipts {
 		return nil, fmt.Errorf("new consumer: %w: the name %q is reserved: choose another", outbox.ErrInvalid, cfg.Name)
 	}
-	_, counts := dialect.As[dialect.Reviser](o.Store())
-	if _, shows := dialect.As[dialect.ContentViewer](o.Store()); cfg.Revisions && (!counts || !shows) {
+	if cfg.Revisions && !supportsRevisions(o.Store()) {
 		return nil, fmt.Errorf("new consumer: %w: revisions is set, but %s does not support them: leave it out", outbox.ErrInvalid, o.Dialect().Name())
 	}
 	if cfg.Revisions && cfg.Relay.OnDead == relay.PassKey {
@@ -185,20 +188,30 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	c := &Consumer{cfg: cfg.withDefaults(o, log), outbox: o, handlers: map[string]*handler{}, ignored: map[string]bool{}, notes: notes{log: log}}
 	c.identity = &handling.Consumer{Name: cfg.Name}
 	var err error
-	if c.inbox, err = inbox.New(o.Dialect(), inbox.Config{Schema: o.Tables().Schema, Prefix: o.Tables().Prefix, TxOptions: cfg.TxOptions}); err != nil {
+	c.inbox, err = inbox.New(o.Dialect(), inbox.Config{Schema: o.Tables().Schema, Prefix: o.Tables().Prefix, TxOptions: cfg.TxOptions})
+	if err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
-	if c.receiver, err = receive.New(o, c.cfg.Receive); err != nil {
+	c.receiver, err = receive.New(o, c.cfg.Receive)
+	if err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
 	if _, err := relay.New(o, c, c.cfg.Relay); err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
-	c.budget, c.others.begin = joinBudget(o), untyped(c.begin)
+	_, c.usesFlags = dialect.As[optional.EarlyCommitter](o.Store())
+	c.budget = joinBudget(o)
+	c.others.begin = untyped(c.begin)
 	c.records = trail.Inbox{Dialect: o.Dialect(), Store: o.Store(), DB: o.DB(), Tables: o.Tables(), Consumer: cfg.Name}
 	c.receipts.init(c)
 	c.deriveRules()
 	return c, nil
+}
+
+func supportsRevisions(store dialect.Store) bool {
+	_, counts := dialect.As[dialect.Reviser](store)
+	_, shows := dialect.As[dialect.ContentViewer](store)
+	return counts && shows
 }
 
 func (c Config) check() error {
@@ -214,7 +227,8 @@ func (c Config) check() error {
 }
 
 func (c Config) withDefaults(o *outbox.Outbox, log *slog.Logger) Config {
-	c.Receive.Name, c.Receive.Logger = cmp.Or(c.Receive.Name, c.Name), cmp.Or(c.Receive.Logger, c.Logger)
+	c.Receive.Name = cmp.Or(c.Receive.Name, c.Name)
+	c.Receive.Logger = cmp.Or(c.Receive.Logger, c.Logger)
 	c.Receive.Owner = cmp.Or(c.Receive.Owner, c.Relay.Owner)
 	c.Receive.WaitForDatabase = c.Receive.WaitForDatabase || c.Relay.WaitForDatabase
 	if !c.SkipUnknown {
@@ -235,12 +249,14 @@ func (c Config) withDefaults(o *outbox.Outbox, log *slog.Logger) Config {
 
 // relayConfig returns the relay's settings, with as many calls as handlers may run.
 func (c *Consumer) relayConfig(ctx context.Context) relay.Config {
-	r, wanted := c.cfg.Relay, defaultConcurrency
+	r := c.cfg.Relay
+	wanted := defaultConcurrency
 	for _, h := range c.handlers {
 		wanted = max(wanted, h.rules.Calls)
 	}
 	if c.cfg.Concurrency > 0 {
-		r.Workers, r.PublishConcurrency, wanted = 0, 0, c.cfg.Concurrency
+		wanted = c.cfg.Concurrency
+		r.Workers, r.PublishConcurrency = 0, 0 // derived below
 	}
 	fit, u := c.budget.size()
 	calls := min(wanted, fit)
@@ -248,13 +264,20 @@ func (c *Consumer) relayConfig(ctx context.Context) relay.Config {
 		c.notes.log.InfoContext(ctx, "the pool limits how many handlers of all its consumers run at a time: enlarge it for more", "handlers", calls, "connections", u.Size)
 	}
 	if r.Workers == 0 {
-		for r.Workers = max(1, calls/4); calls%r.Workers != 0; {
-			r.Workers--
-		}
+		r.Workers = workersFor(calls)
 		r.PublishConcurrency = cmp.Or(r.PublishConcurrency, calls/r.Workers)
 	}
 	r.PublishConcurrency = cmp.Or(r.PublishConcurrency, min(4, max(1, calls/r.Workers)))
 	return r
+}
+
+// workersFor returns the most workers that share the calls evenly with at least four each, or else 1.
+func workersFor(calls int) int {
+	workers := max(1, calls/4)
+	for calls%workers != 0 {
+		workers--
+	}
+	return workers
 }
 
 // running maps each outbox to the name of the consumer that runs on it in this process.
@@ -271,7 +294,8 @@ func (c *Consumer) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("consumer: %w", err)
 	}
-	if other, _ := running.LoadOrStore(c.outbox, c.cfg.Name); other != c.cfg.Name {
+	other, _ := running.LoadOrStore(c.outbox, c.cfg.Name)
+	if other != c.cfg.Name {
 		return fmt.Errorf("consumer: %w: %q runs on the same outbox, so each would get only some messages: give each its own outbox", outbox.ErrInvalid, other)
 	}
 	defer running.Delete(c.outbox)

@@ -12,7 +12,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/once"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -32,15 +31,9 @@ var (
 	errLastCommit = errors.New("the rest of its writes could not be committed")
 )
 
-// usesFlags reports whether transactions write flags.
-func (c *Consumer) usesFlags() bool {
-	_, needed := dialect.As[optional.EarlyCommitter](c.outbox.Store())
-	return needed
-}
-
 // flags returns the flags of the ids, or nil if the engine needs none.
 func (c *Consumer) flags(ids []string) (flags []string) {
-	if c.usesFlags() {
+	if c.usesFlags {
 		for _, id := range ids {
 			flags = append(flags, flagPrefix+id)
 		}
@@ -48,13 +41,12 @@ func (c *Consumer) flags(ids []string) (flags []string) {
 	return flags
 }
 
-// lowerFlags deletes the flags after the handler has succeeded.
-func (t *transaction) lowerFlags(ctx context.Context, tx dialect.Tx) error {
-	flags := t.consumer.flags(t.ids)
-	if flags == nil {
+// deleteFlags deletes the flags after the handler has succeeded.
+func (t *transaction) deleteFlags(ctx context.Context, tx dialect.Tx) error {
+	if t.flags == nil {
 		return nil
 	}
-	missing, err := t.consumer.forget(ctx, tx, t.consumer.cfg.Name, flags)
+	missing, err := t.consumer.forget(ctx, tx, t.consumer.cfg.Name, t.flags)
 	switch {
 	case errors.Is(err, sql.ErrTxDone):
 		return cmp.Or(context.Cause(ctx), once.ErrEnded)
@@ -70,10 +62,10 @@ func (t *transaction) kept(ctx context.Context, tx dialect.Tx) (bool, error) {
 	if !t.ran || len(t.fresh) == 0 {
 		return true, nil
 	}
-	if c.usesFlags() { // lowerFlags has found them
+	if c.usesFlags { // deleteFlags has found them
 		return true, nil
 	}
-	return once.Sees(ctx, c.outbox.Store(), tx, c.cfg.Name, t.witness())
+	return once.Sees(ctx, c.outbox.Store(), tx, c.cfg.Name, t.firstFreshID())
 }
 
 // finished reports whether the records are committed, and no flag remains.
@@ -82,29 +74,31 @@ func (t *transaction) finished(ctx context.Context) (bool, error) {
 	if len(t.fresh) == 0 {
 		return false, nil
 	}
-	recorded, err := c.recorded(ctx, t.witness())
-	if !recorded || !c.usesFlags() {
+	recorded, err := c.recorded(ctx, t.firstFreshID())
+	if !recorded || !c.usesFlags {
 		return recorded, err
 	}
-	flagged, err := c.recorded(ctx, flagPrefix+t.witness())
+	flagged, err := c.recorded(ctx, flagPrefix+t.firstFreshID())
 	return !flagged, err
 }
 
-// witness returns the id of a message that the handler was called for.
-func (t *transaction) witness() string { return t.messages[t.fresh[0]].ID.String() }
+// firstFreshID returns the id of a message that the handler was called for.
+func (t *transaction) firstFreshID() string { return t.messages[t.fresh[0]].ID.String() }
 
-// An ending notes whether a transaction was over before the consumer ended it.
-type ending struct {
+// A watchedTx notes whether a transaction was over before the consumer ended it.
+type watchedTx struct {
 	dialect.Tx
 	of     *transaction
 	called bool
 }
 
-func (e *ending) Commit() error   { return e.note(e.Tx.Commit()) }
-func (e *ending) Rollback() error { return e.note(e.Tx.Rollback()) }
+func (e *watchedTx) Commit() error   { return e.note(e.Tx.Commit()) }
+func (e *watchedTx) Rollback() error { return e.note(e.Tx.Rollback()) }
 
-func (e *ending) note(err error) error {
-	e.of.ended = e.of.ended || !e.called && errors.Is(err, sql.ErrTxDone)
+func (e *watchedTx) note(err error) error {
+	if !e.called && errors.Is(err, sql.ErrTxDone) {
+		e.of.ended = true
+	}
 	e.called = true
 	return err
 }
@@ -127,11 +121,9 @@ func (t *transaction) mayBeEarly(err error) bool {
 	return !ourCommitMayCount
 }
 
-// checkEarlyCommit reports whether the records are committed although the transaction has not succeeded. If so, it
-// returns the result that replaces err.
-func (t *transaction) checkEarlyCommit(ctx context.Context, job *once.Job, err error) (early bool, result error) {
-	c := t.consumer
-	flags := c.flags(t.ids)
+// resolveEarlyCommit finds out whether the records are committed although the transaction has not succeeded. If so, it
+// repairs them, and returns the result that replaces err.
+func (t *transaction) resolveEarlyCommit(ctx context.Context, job *once.Job, err error) (early bool, result error) {
 	cause := cmp.Or(t.err, err, errLastCommit)
 	byHandler := t.ended && ctx.Err() == nil
 	ctx, cancel := once.Afterwards(ctx)
@@ -141,42 +133,53 @@ func (t *transaction) checkEarlyCommit(ctx context.Context, job *once.Job, err e
 			return false, nil // the halves show which message it is
 		}
 	} else {
-		committed, unread := t.committed(ctx, job)
-		if unread != nil && byHandler && t.err != nil {
+		committed, readErr := t.committed(ctx, job)
+		if readErr != nil && byHandler && t.err != nil {
 			return true, earlyError(fmt.Sprintf("the handler ended its transaction and failed, and the inbox cannot be read (%v): "+
-				"check which of its writes remain; the failure was: %v", unread, cause))
+				"check which of its writes remain; the failure was: %v", readErr, cause))
 		}
 		if !committed {
 			return false, nil
 		}
 	}
 	if errors.Is(cause, once.ErrEnded) { // the handler has succeeded, and has committed in our place
-		c.notes.add(ctx, "the handler ended its transaction: leave commit and rollback to the consumer", &t.messages[0])
-		if flags == nil {
-			return true, nil
-		}
-		return true, sqltx.Run(ctx, c.outbox.Dialect(), c.outbox.DB(), nil, func(tx *sql.Tx) error {
-			_, err := c.forget(ctx, tx, c.cfg.Name, flags)
-			return err
-		})
+		return true, t.acceptEarlyCommit(ctx)
 	}
+	return true, t.rejectEarlyCommit(ctx, cause)
+}
+
+// acceptEarlyCommit lets the messages count as handled.
+func (t *transaction) acceptEarlyCommit(ctx context.Context) error {
+	c := t.consumer
+	c.notes.add(ctx, "the handler ended its transaction: leave commit and rollback to the consumer", &t.messages[0])
+	if t.flags == nil {
+		return nil
+	}
+	return sqltx.Run(ctx, c.outbox.Dialect(), c.outbox.DB(), nil, func(tx *sql.Tx) error {
+		_, err := c.forget(ctx, tx, c.cfg.Name, t.flags)
+		return err
+	})
+}
+
+// rejectEarlyCommit deletes the messages' records, and returns the error that makes the messages dead.
+func (t *transaction) rejectEarlyCommit(ctx context.Context, cause error) error {
 	text := "the transaction was committed before the handler had finished, by Commit or by a statement such as COMMIT or TRUNCATE, so some of its writes remain"
 	if len(t.messages) > 1 {
 		text += fmt.Sprintf(" for its batch of %d messages, which includes those that this one holds", len(t.messages))
 	}
-	if undone := t.unrecord(ctx, flags); undone != nil {
-		return true, earlyError(fmt.Sprintf("%s, and so does its record (%v): discard the message; the failure was: %v", text, undone, cause))
+	if err := t.unrecord(ctx); err != nil {
+		return earlyError(fmt.Sprintf("%s, and so does its record (%v): discard the message; the failure was: %v", text, err, cause))
 	}
-	return true, earlyError(fmt.Sprintf("%s: check them before you requeue the message; the failure was: %v", text, cause))
+	return earlyError(fmt.Sprintf("%s: check them before you requeue the message; the failure was: %v", text, cause))
 }
 
 // committed reports whether the transaction has committed its records.
 func (t *transaction) committed(ctx context.Context, job *once.Job) (bool, error) {
 	c := t.consumer
-	if c.usesFlags() {
-		return c.recorded(ctx, flagPrefix+t.witness())
+	if c.usesFlags {
+		return c.recorded(ctx, flagPrefix+t.firstFreshID())
 	}
-	recorded, err := c.recorded(ctx, t.witness())
+	recorded, err := c.recorded(ctx, t.firstFreshID())
 	if !recorded {
 		return false, err
 	}
@@ -194,8 +197,9 @@ func (t *transaction) committed(ctx context.Context, job *once.Job) (bool, error
 }
 
 // unrecord undoes [transaction.record], so that a requeue calls the handler again.
-func (t *transaction) unrecord(ctx context.Context, flags []string) error {
-	c, ids := t.consumer, t.ids
+func (t *transaction) unrecord(ctx context.Context) error {
+	c := t.consumer
+	ids := t.ids
 	if t.ran { // the others were handled earlier
 		ids = nil
 		for _, i := range t.fresh {
@@ -205,12 +209,18 @@ func (t *transaction) unrecord(ctx context.Context, flags []string) error {
 	}
 	reviser, _ := dialect.As[dialect.Reviser](c.outbox.Store())
 	return sqltx.Run(ctx, c.outbox.Dialect(), c.outbox.DB(), nil, func(tx *sql.Tx) error {
-		_, err := c.forget(ctx, tx, c.cfg.Name, slices.Concat(ids, flags))
+		if _, err := c.forget(ctx, tx, c.cfg.Name, slices.Concat(ids, t.flags)); err != nil {
+			return err
+		}
 		for _, m := range slices.Backward(t.messages) {
-			if err == nil && c.revised(&m) {
-				err = reviser.SetProgress(ctx, tx, c.cfg.Name, dialect.Revision{Key: m.Key, KeyHash: dialect.KeyHash(m.Key), Number: m.Revision - 1})
+			if !c.byRevision(&m) {
+				continue
+			}
+			previous := dialect.Revision{Key: m.Key, KeyHash: dialect.KeyHash(m.Key), Number: m.Revision - 1}
+			if err := reviser.SetProgress(ctx, tx, c.cfg.Name, previous); err != nil {
+				return err
 			}
 		}
-		return err
+		return nil
 	})
 }

@@ -22,7 +22,7 @@ import (
 func Permanent(err error) error { return relay.Permanent(err) }
 
 // Unavailable marks a handler's error as an outage of something that it needs. That costs no attempt, however
-// long it lasts. The retries of the type pause, and one at a time probes for the outage's end. A nil err stays nil.
+// long it lasts. The retries of the type wait, and one at a time probes for the outage's end. A nil err stays nil.
 func Unavailable(err error) error { return relay.Unavailable(err) }
 
 // RetryLater marks a handler's error as a request to try this message again after a delay, or after a second if
@@ -39,8 +39,8 @@ func RetryLater(err error, delay time.Duration) error {
 	return &handling.LaterError{Err: err, Delay: min(delay, longest)}
 }
 
-// judge marks the error of a transaction for the relay.
-func (t *transaction) judge(ctx context.Context, err error) error {
+// markError marks the error of a transaction for the relay. It records a panic, so that the second is permanent.
+func (t *transaction) markError(ctx context.Context, err error) error {
 	c := t.consumer
 	err = shell.AddressError(pool.Explain(c.outbox.Store(), c.outbox.DB(), err), shell.Selector(c.outbox.Tables()))
 	failure, _ := errors.AsType[*outbox.Error](err)
@@ -49,7 +49,7 @@ func (t *transaction) judge(ctx context.Context, err error) error {
 		return optional.ErrStale
 	case errors.As(err, new(earlyError)):
 		return Permanent(err) // every message of a batch may have had an effect
-	case t.ran, relay.IsPermanent(err):
+	case t.ran, relay.IsPermanent(err): // the error keeps its own marks
 	case ctx.Err() != nil: // the time ran out before the handler began
 		return Unavailable(err)
 	case errors.Is(err, outbox.ErrInvalid), errors.Is(err, errors.ErrUnsupported) && handling.CallOf(ctx).Brief:
@@ -59,17 +59,21 @@ func (t *transaction) judge(ctx context.Context, err error) error {
 		// may be: another instance may be handling it.
 		return Unavailable(err)
 	}
-	if len(t.messages) > 1 && (!relay.IsUnavailable(err) || relay.IsPermanent(err)) {
+	outage := relay.IsUnavailable(err) && !relay.IsPermanent(err)
+	if len(t.messages) > 1 && !outage {
 		return &handling.SplitError{Cause: err.Error()}
 	}
-	if _, panicked := errors.AsType[*panicError](err); panicked && c.again(ctx, "panic "+t.messages[0].ID.String()) {
-		return Permanent(err)
+	if _, panicked := errors.AsType[*panicError](err); panicked {
+		repeated := c.recordFact(ctx, "panic "+t.messages[0].ID.String())
+		if repeated {
+			return Permanent(err)
+		}
 	}
 	return err
 }
 
-// guard calls a handler, and turns its panic into an error.
-func guard(ctx context.Context, tx any, h *handler, messages []relay.Message) (err error) {
+// callHandler calls a handler, and turns its panic into an error.
+func callHandler(ctx context.Context, tx any, h *handler, messages []relay.Message) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = &panicError{value: v, place: panicPlace()}
@@ -90,11 +94,13 @@ func (e *panicError) Error() string {
 // panicPlace returns the innermost calls of the panic that its caller has recovered.
 func panicPlace() string {
 	var pcs [32]uintptr
-	frames := runtime.CallersFrames(pcs[:runtime.Callers(3, pcs[:])])
+	n := runtime.Callers(3, pcs[:])
+	frames := runtime.CallersFrames(pcs[:n])
 	var calls []string
 	for more := true; more && len(calls) < 4; {
 		var f runtime.Frame
-		if f, more = frames.Next(); strings.Contains(f.Function, "outbox-suite/outbox/consumer.") {
+		f, more = frames.Next()
+		if strings.Contains(f.Function, "outbox-suite/outbox/consumer.") {
 			break
 		}
 		if !strings.HasPrefix(f.Function, "runtime.") && !strings.HasPrefix(f.Function, "internal/runtime/") {

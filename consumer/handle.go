@@ -72,17 +72,19 @@ func register[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], ba
 	if c.handlers[event.Type] != nil {
 		panic(fmt.Sprintf("consumer: type %q has a handler already", event.Type))
 	}
-	c.handlers[event.Type] = &handler{begin: untyped(begin), batches: batches, run: func(ctx context.Context, tx any, messages []relay.Message) error {
+	run := func(ctx context.Context, tx any, messages []relay.Message) error {
 		values := make([]T, len(messages))
 		for i := range messages {
-			var err error
-			if values[i], err = event.Decode(messages[i].Payload); err != nil {
+			value, err := event.Decode(messages[i].Payload)
+			if err != nil {
 				return Permanent(err)
 			}
+			values[i] = value
 		}
 		typed, _ := tx.(Tx)
 		return f(ctx, typed, values)
-	}}
+	}
+	c.handlers[event.Type] = &handler{begin: untyped(begin), batches: batches, run: run}
 	c.deriveRules()
 	c.identity.Announce()
 }

@@ -39,6 +39,7 @@ func (c *Consumer) attempt(ctx context.Context, messages ...relay.Message) error
 		failure  error
 		nest     func(i int) error
 	)
+	// nest runs the middleware of message i around that of the next. The innermost call applies them all.
 	nest = func(i int) error {
 		next := func(ctx context.Context) (_ Outcome, err error) {
 			if i == 0 {
@@ -62,8 +63,10 @@ func (c *Consumer) attempt(ctx context.Context, messages ...relay.Message) error
 		_, err := next(context.WithValue(ctx, messagesKey{}, messages[i:i+1]))
 		return err
 	}
-	switch err := nest(0); {
-	case len(messages) == 1, err == nil && outcomes != nil:
+	err := nest(0)
+	applied := err == nil && outcomes != nil
+	switch {
+	case applied, len(messages) == 1:
 		return err
 	case failure != nil:
 		return failure

@@ -22,15 +22,15 @@ type note struct {
 	count         int
 }
 
-// mostNotes bounds the memory, since senders choose the types. Further types share one note.
-const mostNotes = 1000
+// maxNotes bounds the memory, since senders choose the types. Further types share one note.
+const maxNotes = 1000
 
-// of returns the note of a type. The caller holds the lock.
-func (n *notes) of(messageType string) *note {
+// ensure returns the note of a type, and creates it if it is missing. The caller holds the lock.
+func (n *notes) ensure(messageType string) *note {
 	if n.byType == nil {
 		n.byType = make(map[string]*note)
 	}
-	if n.byType[messageType] == nil && len(n.byType) >= mostNotes {
+	if n.byType[messageType] == nil && len(n.byType) >= maxNotes {
 		messageType = ""
 	}
 	if n.byType[messageType] == nil {
@@ -39,20 +39,21 @@ func (n *notes) of(messageType string) *note {
 	return n.byType[messageType]
 }
 
-// since returns the time since the first call for a type.
-func (n *notes) since(messageType string) time.Duration {
+// startWait starts this instance's wait for a type's handler, unless it has begun. It returns how long it has lasted.
+func (n *notes) startWait(messageType string) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return time.Since(n.of(messageType).first)
+	return time.Since(n.ensure(messageType).first)
 }
 
 // add counts an event of m's type. It logs the first, and then one a minute.
 func (n *notes) add(ctx context.Context, line string, m *relay.Message) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	of := n.of(m.Type)
-	if of.count++; time.Since(of.logged) >= time.Minute {
-		of.logged = time.Now()
-		n.log.WarnContext(ctx, line, "id", m.ID, "topic", m.Topic, "type", m.Type, "total", of.count)
+	entry := n.ensure(m.Type)
+	entry.count++
+	if time.Since(entry.logged) >= time.Minute {
+		entry.logged = time.Now()
+		n.log.WarnContext(ctx, line, "id", m.ID, "topic", m.Topic, "type", m.Type, "total", entry.count)
 	}
 }

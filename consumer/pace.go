@@ -9,24 +9,24 @@ import (
 )
 
 // A pacer leaves a single write lock free for a sixth of the time. Writers poll for such a lock, so handlers
-// that follow each other without a pause would starve the receiver, the relay and the service itself.
+// that follow each other without a delay would starve the receiver, the relay and the service itself.
 type pacer struct {
 	mu   sync.Mutex
-	next time.Time // when the handlers so far, and their pauses, are over
+	next time.Time // when the handlers so far, and their delays, are over
 }
 
-// Pauses add up until they reach shortestPause, since a shorter sleep is not precise.
+// Delays add up until they reach minDelay, since a shorter sleep is not precise.
 const (
-	shortestPause = 5 * time.Millisecond
-	longestPause  = time.Second
+	minDelay = 5 * time.Millisecond
+	maxDelay = time.Second
 )
 
-// begin waits for the pause that earlier handlers owe. Call end after the next handler.
+// begin waits for the delay that earlier handlers owe. Call end after the next handler.
 func (p *pacer) begin(ctx context.Context) (end func()) {
 	p.mu.Lock()
 	owed := max(0, time.Until(p.next))
 	p.mu.Unlock()
-	if owed >= shortestPause {
+	if owed >= minDelay {
 		backoff.Sleep(ctx, owed)
 		owed = 0
 	}
@@ -34,6 +34,6 @@ func (p *pacer) begin(ctx context.Context) (end func()) {
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.next = time.Now().Add(min(owed+time.Since(began)/5, longestPause))
+		p.next = time.Now().Add(min(owed+time.Since(began)/5, maxDelay))
 	}
 }

@@ -27,8 +27,8 @@ type receipts struct {
 }
 
 const (
-	flushEvery   = time.Second
-	mostReceipts = 100_000 // bounds the memory if deleting falls behind
+	flushEvery  = time.Second
+	maxReceipts = 100_000 // bounds the memory if deleting falls behind
 )
 
 // init decides whether c may delete receipts. All receivers must find the handler's records, and so
@@ -44,10 +44,11 @@ func (r *receipts) init(c *Consumer) {
 func (r *receipts) drop(ids []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.consumer == nil || len(r.ids) >= mostReceipts {
+	if r.consumer == nil || len(r.ids) >= maxReceipts {
 		return
 	}
-	if r.ids = append(r.ids, ids...); r.timer == nil {
+	r.ids = append(r.ids, ids...)
+	if r.timer == nil {
 		r.timer = time.AfterFunc(flushEvery, func() { r.flush(context.Background()) })
 	}
 }
@@ -56,23 +57,32 @@ func (r *receipts) drop(ids []string) {
 func (r *receipts) flush(ctx context.Context) {
 	r.flushing.Lock()
 	defer r.flushing.Unlock()
-	r.mu.Lock()
-	ids := r.ids
-	if r.timer != nil {
-		r.timer.Stop()
-	}
-	r.ids, r.timer = nil, nil
-	r.mu.Unlock()
+	ids := r.take()
 	ctx, cancel := once.Afterwards(ctx)
 	defer cancel()
 	slices.Sort(ids)
 	for part := range slices.Chunk(slices.Compact(ids), optional.MaxRecorded) {
 		// A stricter level would lock the gaps of missing receipts, and block the receiver.
-		err := sqltx.Run(ctx, r.consumer.outbox.Dialect(), r.consumer.outbox.DB(), &sql.TxOptions{Isolation: sql.LevelReadCommitted}, func(tx *sql.Tx) error { return r.delete(ctx, tx, part) })
+		opts := &sql.TxOptions{Isolation: sql.LevelReadCommitted}
+		o := r.consumer.outbox
+		err := sqltx.Run(ctx, o.Dialect(), o.DB(), opts, func(tx *sql.Tx) error { return r.delete(ctx, tx, part) })
 		if err != nil {
 			return
 		}
 	}
+}
+
+// take removes and returns the planned ids, and stops their timer.
+func (r *receipts) take() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.timer != nil {
+		r.timer.Stop()
+		r.timer = nil
+	}
+	ids := r.ids
+	r.ids = nil
+	return ids
 }
 
 // delete deletes the receipts of the ids that still have a handler's record. The database may have gone back since.

@@ -27,17 +27,17 @@ func (c *Consumer) Skip(ctx context.Context, key string, revision int64) error {
 	})
 }
 
-// revised reports whether m is handled by its revision.
-func (c *Consumer) revised(m *relay.Message) bool {
+// byRevision reports whether m is handled by its revision.
+func (c *Consumer) byRevision(m *relay.Message) bool {
 	return c.cfg.Revisions && m.HasKey() && m.Revision > 0
 }
 
-// inTurn handles m if its predecessors are handled.
+// attemptInOrder handles m if its predecessors are handled.
 //
 // A message that comes early fails and blocks its key, so its predecessors are held behind it. Each retry
 // therefore looks for them there and handles them first. Their own turn then finds duplicates.
-func (c *Consumer) inTurn(ctx context.Context, m relay.Message) error {
-	err := c.attemptNoted(ctx, m)
+func (c *Consumer) attemptInOrder(ctx context.Context, m relay.Message) error {
+	err := c.attemptRevision(ctx, m)
 	gap, early := errors.AsType[*inbox.GapError](err)
 	if !early {
 		return err
@@ -48,66 +48,84 @@ func (c *Consumer) inTurn(ctx context.Context, m relay.Message) error {
 	}
 	for next := gap.Expected; next < m.Revision; next++ {
 		if row, ok := parked[next]; ok {
-			if paused := handling.CallOf(ctx).Paused; paused != nil && paused(row.Topic, row.Type) {
-				return RetryLater(fmt.Errorf("revision %d must come first, and is paused", next), 5*time.Second)
+			if err := c.handlePredecessor(ctx, &row); err != nil {
+				return err
 			}
-			earlier, err := c.load(ctx, &row)
-			if err == nil {
-				err = c.attemptNoted(ctx, earlier)
-			}
-			if err != nil {
-				return fmt.Errorf("revision %d, message %s, must come first: fix or discard that message, not this one, and then requeue this one: %w", next, earlier.ID, err)
-			}
-		} else if passed, err := c.passDiscarded(ctx, m.Key, next); err != nil {
+			continue
+		}
+		passed, err := c.passDiscarded(ctx, m.Key, next)
+		if err != nil {
 			return err
-		} else if !passed {
+		}
+		if !passed {
 			return fmt.Errorf("revision %d waits for revision %d of its key: if that never comes, call Consumer.Skip", m.Revision, next)
 		}
 	}
-	return c.attemptNoted(ctx, m)
+	return c.attemptRevision(ctx, m)
 }
 
-// attemptNoted handles m, and records a failure for passDiscarded. A retry records it first, in case the
+// handlePredecessor handles a parked message for a later revision that waits for it. The error is meant for that later one.
+func (c *Consumer) handlePredecessor(ctx context.Context, row *dialect.Row) error {
+	if paused := handling.CallOf(ctx).Paused; paused != nil && paused(row.Topic, row.Type) {
+		return RetryLater(fmt.Errorf("revision %d must come first, and is paused", row.Revision), 5*time.Second)
+	}
+	m, err := c.load(ctx, row)
+	if err == nil {
+		err = c.attemptRevision(ctx, m)
+	}
+	if err != nil {
+		return fmt.Errorf("revision %d, message %s, must come first: fix or discard that message, not this one, and then requeue this one: %w", row.Revision, m.ID, err)
+	}
+	return nil
+}
+
+// attemptRevision handles m, and records a failure for passDiscarded. A retry records it first, in case the
 // earlier attempt could not, and this one never returns either.
-func (c *Consumer) attemptNoted(ctx context.Context, m relay.Message) error {
-	noted := m.Attempt > 1 && c.again(ctx, failed(m.Key, m.Revision))
+func (c *Consumer) attemptRevision(ctx context.Context, m relay.Message) error {
+	noted := false
+	if m.Attempt > 1 {
+		noted = c.recordFact(ctx, failureFact(m.Key, m.Revision))
+	}
 	err := c.attempt(ctx, m)
 	if err != nil && !noted {
-		c.again(ctx, failed(m.Key, m.Revision))
+		c.recordFact(ctx, failureFact(m.Key, m.Revision))
 	}
 	return err
 }
 
 // passDiscarded passes a revision that is not parked, if it has failed here: an operator has then discarded it.
 func (c *Consumer) passDiscarded(ctx context.Context, key string, revision int64) (passed bool, err error) {
-	if passed, err = c.recorded(ctx, failed(key, revision)); passed {
-		_, err = c.inbox.HandleNext(ctx, c.outbox.DB(), c.cfg.Name, key, revision, c.unlessStale(ctx))
+	hasFailed, err := c.recorded(ctx, failureFact(key, revision))
+	if !hasFailed {
+		return false, err
 	}
-	return passed, err
+	_, err = c.inbox.HandleNext(ctx, c.outbox.DB(), c.cfg.Name, key, revision, c.unlessStale(ctx))
+	return true, err
 }
 
-// checkPast returns nil if the only message, whose key is past its revision, is a duplicate. Its id tells
+// resolvePast returns nil if the only message, whose key is past its revision, is a duplicate. Its id tells
 // that from another message with the same revision.
-func (t *transaction) checkPast(ctx context.Context) error {
-	c, m := t.consumer, &t.messages[0]
-	for _, flag := range c.flags(t.ids) {
+func (t *transaction) resolvePast(ctx context.Context) error {
+	c := t.consumer
+	m := &t.messages[0]
+	for _, flag := range t.flags {
 		if unfinished, err := c.recorded(ctx, flag); unfinished || err != nil {
 			return cmp.Or(err, errUnfinished)
 		}
 	}
-	sent, unknown := time.Parse(time.RFC3339Nano, m.Headers["origintime"])
 	if duplicate, err := c.recorded(ctx, m.ID.String()); duplicate || err != nil {
 		return err
 	}
-	if unknown == nil && c.purged(sent) {
-		t.ids = nil // it has no record, so its receipt must stay
+	sent, err := time.Parse(time.RFC3339Nano, m.Headers["origintime"])
+	if err == nil && c.mayBePurged(sent) {
+		t.ids, t.flags = nil, nil // it has no record, so its receipt must stay
 		return nil
 	}
 	return Permanent(fmt.Errorf("its key is past revision %d, but this message was not handled: check that only one producer uses the key, and discard the message", m.Revision))
 }
 
-// failed names the fact that a revision has failed.
-func failed(key string, revision int64) string {
+// failureFact names the fact that a revision has failed.
+func failureFact(key string, revision int64) string {
 	return fmt.Sprintf("failed %d/%d", dialect.KeyHash(key), revision)
 }
 
@@ -122,7 +140,8 @@ func (c *Consumer) parkedRevisions(ctx context.Context, key string, from, before
 		}
 		for i := range page {
 			row := &page[i].Row
-			if _, twin := rows[row.Revision]; !twin && from <= row.Revision && row.Revision < before {
+			wanted := from <= row.Revision && row.Revision < before
+			if _, seen := rows[row.Revision]; wanted && !seen {
 				rows[row.Revision] = *row
 			}
 			after = row.Pos
@@ -146,6 +165,8 @@ func (c *Consumer) load(ctx context.Context, row *dialect.Row) (relay.Message, e
 	if !found || outbox.IsErased(content.Headers) {
 		return m, errors.New("it was just removed")
 	}
-	m.ContentType, m.Payload = content.ContentType, content.Payload
-	return m, Permanent(json.Unmarshal([]byte(content.Headers), &m.Headers))
+	m.ContentType = content.ContentType
+	m.Payload = content.Payload
+	err = json.Unmarshal([]byte(content.Headers), &m.Headers)
+	return m, Permanent(err)
 }

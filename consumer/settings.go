@@ -66,8 +66,13 @@ func (s Settings) or(d Settings) Settings {
 		d.RetryMax = max(d.RetryMax, s.RetryMin)
 	}
 	return Settings{
-		cmp.Or(s.Timeout, d.Timeout), cmp.Or(s.MaxAttempts, d.MaxAttempts), cmp.Or(s.RetryMin, d.RetryMin), cmp.Or(s.RetryMax, d.RetryMax),
-		cmp.Or(s.Concurrency, d.Concurrency), cmp.Or(s.BatchSize, d.BatchSize), cmp.Or(s.BatchWait, d.BatchWait),
+		Timeout:     cmp.Or(s.Timeout, d.Timeout),
+		MaxAttempts: cmp.Or(s.MaxAttempts, d.MaxAttempts),
+		RetryMin:    cmp.Or(s.RetryMin, d.RetryMin),
+		RetryMax:    cmp.Or(s.RetryMax, d.RetryMax),
+		Concurrency: cmp.Or(s.Concurrency, d.Concurrency),
+		BatchSize:   cmp.Or(s.BatchSize, d.BatchSize),
+		BatchWait:   cmp.Or(s.BatchWait, d.BatchWait),
 	}
 }
 
@@ -76,7 +81,8 @@ func (s Settings) or(d Settings) Settings {
 //	billing.Configure(OrderPlaced.Type, consumer.Settings{Timeout: time.Minute, Concurrency: 4})
 func (c *Consumer) Configure(messageType string, s Settings) {
 	c.beforeStart("Configure")
-	h, err := c.handlers[messageType], s.check()
+	h := c.handlers[messageType]
+	err := s.check()
 	switch {
 	case h == nil:
 		err = errors.New("it has no handler: call Handle first")
@@ -96,22 +102,25 @@ func (c *Consumer) deriveRules() {
 	var longest time.Duration
 	for _, h := range all {
 		s := h.settings.or(c.cfg.Handlers)
-		h.timeout, longest = s.Timeout, max(longest, s.Timeout)
+		h.timeout = s.Timeout
+		longest = max(longest, s.Timeout)
 		h.rules = handling.Rules{
 			Timeout: s.Timeout, MaxAttempts: s.MaxAttempts, RetryMin: s.RetryMin, RetryMax: s.RetryMax, Calls: s.Concurrency,
 			Inbox: &c.records, Consumer: c.identity, Registered: h.run != nil,
 			Enter: func(ctx context.Context) (func(), error) { return c.budget.enter(ctx, h, c.notes.log) },
 		}
 		if h.batches {
-			h.rules.Batch, h.rules.Wait = cmp.Or(s.BatchSize, defaultBatchSize), cmp.Or(s.BatchWait, defaultBatchWait)
+			h.rules.Batch = cmp.Or(s.BatchSize, defaultBatchSize)
+			h.rules.Wait = cmp.Or(s.BatchWait, defaultBatchWait)
 		}
 	}
 	if !c.cfg.Revisions || longest == 0 {
 		return
 	}
 	// A call may first handle earlier revisions of any type, so it gets the longest timeout.
+	fallback := cmp.Or(c.cfg.Handlers.Timeout, c.cfg.Relay.PublishTimeout, defaultTimeout)
 	for _, h := range all {
-		h.timeout = cmp.Or(h.timeout, c.cfg.Relay.PublishTimeout, defaultTimeout)
-		h.rules.Timeout = max(longest, h.timeout, cmp.Or(c.cfg.Handlers.Timeout, c.cfg.Relay.PublishTimeout, defaultTimeout))
+		h.timeout = cmp.Or(h.timeout, fallback)
+		h.rules.Timeout = max(longest, fallback)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/outbox-suite/outbox"
@@ -28,6 +27,7 @@ type transaction struct {
 
 	tx    any      // what the handler gets
 	ids   []string // the messages' ids, sorted and distinct
+	flags []string // their flags, if the engine needs any
 	fresh []int    // the indexes of the messages that were new
 	past  bool     // the only message's key is past its revision
 	ran   bool     // the handler was called
@@ -40,13 +40,7 @@ func (t *transaction) run(ctx context.Context) error {
 	c := t.consumer
 	job := once.Job{
 		Dialect: c.outbox.Dialect(), Store: c.outbox.Store(), Tries: once.Tries,
-		Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept,
-		Begin: func(ctx context.Context) (own dialect.Tx, err error) {
-			if t.tx, own, err = t.handler.begin(ctx, c.outbox.DB(), c.cfg.TxOptions); err != nil {
-				return nil, err
-			}
-			return sqltx.Join(sqltx.Unwrap(own), &ending{Tx: own, of: t}), nil
-		},
+		Begin: t.begin, Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept,
 	}
 	handled, err := job.Do(ctx)
 	switch {
@@ -55,10 +49,10 @@ func (t *transaction) run(ctx context.Context) error {
 	case errors.Is(err, once.ErrRolledBack):
 		return earlyError(err.Error() + " before you requeue the message")
 	case t.past && t.err == nil:
-		err = t.checkPast(ctx)
+		err = t.resolvePast(ctx)
 	}
 	if t.mayBeEarly(err) {
-		early, result := t.checkEarlyCommit(ctx, &job, err)
+		early, result := t.resolveEarlyCommit(ctx, &job, err)
 		if early {
 			return result
 		}
@@ -67,39 +61,46 @@ func (t *transaction) run(ctx context.Context) error {
 	return err
 }
 
+// begin is [once.Job.Begin].
+func (t *transaction) begin(ctx context.Context) (dialect.Tx, error) {
+	c := t.consumer
+	tx, own, err := t.handler.begin(ctx, c.outbox.DB(), c.cfg.TxOptions)
+	if err != nil {
+		return nil, err
+	}
+	t.tx = tx
+	return sqltx.Join(sqltx.Unwrap(own), &watchedTx{Tx: own, of: t}), nil
+}
+
 // record records the messages, and reports whether the transaction has anything to commit.
 func (t *transaction) record(ctx context.Context, tx dialect.Tx) (bool, error) {
-	c, advanced, first := t.consumer, false, make(map[string]int, len(t.messages))
+	c := t.consumer
 	for i := range t.messages {
-		m := &t.messages[i]
-		if m.ID == [16]byte{} {
+		if t.messages[i].ID == [16]byte{} {
 			return false, once.Refuse(&outbox.InvalidError{Field: "message id", Reason: "is the zero UUID, so different messages would count as duplicates"})
 		}
-		if _, twin := first[m.ID.String()]; !twin {
-			first[m.ID.String()] = i
-		}
 	}
-	t.ids = slices.Sorted(maps.Keys(first)) // all instances lock in the same order
+	ids, first := sqlstore.LockOrder(len(t.messages), func(i int) string { return t.messages[i].ID.String() })
+	t.ids = ids
+	t.flags = c.flags(ids)
+	advanced := false
 	for i := range t.messages {
-		if m := &t.messages[i]; c.revised(m) {
-			next, err := c.inbox.RecordNext(ctx, tx, c.cfg.Name, m.Key, m.Revision)
-			switch {
-			case errors.Is(err, inbox.ErrGap), errors.Is(err, outbox.ErrInvalid):
-				return false, once.Refuse(err)
-			case err == nil && !next && len(t.messages) > 1:
-				return false, once.Refuse(errors.New("a key is past its message's revision"))
-			case !next:
-				t.past = err == nil
-				return false, err
-			}
-			advanced = true
+		m := &t.messages[i]
+		if !c.byRevision(m) {
+			continue
 		}
+		isNext, err := t.recordRevision(ctx, tx, m)
+		if !isNext {
+			return false, err
+		}
+		advanced = true
 	}
-	isNew, err := t.insert(ctx, tx, slices.Concat(t.ids, c.flags(t.ids)))
+	isNew, err := t.insert(ctx, tx, slices.Concat(t.ids, t.flags))
 	if err != nil {
 		return false, err
 	}
-	if slices.Contains(isNew[len(t.ids):], false) {
+	flagRemains := slices.Contains(isNew[len(t.ids):], false)
+	if flagRemains {
 		return false, once.Refuse(errUnfinished)
 	}
 	var fresh []int
@@ -114,6 +115,24 @@ func (t *transaction) record(ctx context.Context, tx dialect.Tx) (bool, error) {
 	slices.Sort(fresh)
 	t.fresh = fresh
 	return true, nil
+}
+
+// recordRevision records m's revision if it is its key's next, and reports whether it was.
+func (t *transaction) recordRevision(ctx context.Context, tx dialect.Tx, m *relay.Message) (bool, error) {
+	c := t.consumer
+	isNext, err := c.inbox.RecordNext(ctx, tx, c.cfg.Name, m.Key, m.Revision)
+	if isNext {
+		return true, nil
+	}
+	if errors.Is(err, inbox.ErrGap) || errors.Is(err, outbox.ErrInvalid) {
+		return false, once.Refuse(err)
+	}
+	past := err == nil
+	if past && len(t.messages) > 1 {
+		return false, once.Refuse(errors.New("a key is past its message's revision"))
+	}
+	t.past = past
+	return false, err
 }
 
 // insert adds ids to the inbox, and reports which are new.
@@ -138,12 +157,12 @@ func (t *transaction) effect(ctx context.Context, tx dialect.Tx) error {
 			}
 		}
 		t.ran = true
-		t.err = guard(ctx, t.tx, t.handler, fresh)
+		t.err = callHandler(ctx, t.tx, t.handler, fresh)
 		if t.err != nil {
 			return t.err
 		}
 	}
-	if err := t.lowerFlags(ctx, tx); err != nil {
+	if err := t.deleteFlags(ctx, tx); err != nil {
 		return err
 	}
 	return t.step.End(ctx, tx)
@@ -154,9 +173,9 @@ func (c *Consumer) recorded(ctx context.Context, id string) (bool, error) {
 	return c.inbox.Recorded(ctx, c.outbox.DB(), c.cfg.Name, id)
 }
 
-// again records a fact in the inbox, where all instances see it, and reports whether it was there
+// recordFact records a fact in the inbox, where all instances see it, and reports whether it was there
 // already. It works even if ctx has ended. After an error it reports false.
-func (c *Consumer) again(ctx context.Context, fact string) bool {
+func (c *Consumer) recordFact(ctx context.Context, fact string) (repeated bool) {
 	ctx, cancel := once.Afterwards(ctx)
 	defer cancel()
 	fresh, err := c.inbox.Handle(ctx, c.outbox.DB(), c.cfg.Name, fact, c.unlessStale(ctx))

@@ -25,9 +25,9 @@ func (c *Consumer) Ignore(types ...string) {
 	}
 }
 
-// unknown returns the error for a message without a handler, or nil if the message is skipped.
-func (c *Consumer) unknown(ctx context.Context, m *relay.Message) error {
-	if c.cfg.Source != nil && m.Replay == 0 && m.Headers[reserved.ReplayOf] == "" && !c.purged(m.CreatedAt) {
+// handleUnknown returns the error for a message without a handler, or nil if the message is skipped.
+func (c *Consumer) handleUnknown(ctx context.Context, m *relay.Message) error {
+	if c.expectsReceipt(m) {
 		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), reserved.Receipts, m.ID.String())
 		if err != nil {
 			return Unavailable(err)
@@ -36,25 +36,35 @@ func (c *Consumer) unknown(ctx context.Context, m *relay.Message) error {
 			if handled, err := c.recorded(ctx, m.ID.String()); handled || err != nil { // a newer instance was first
 				return Unavailable(err)
 			}
-			return c.unreceived(ctx, m)
+			return c.missingReceiptError(ctx, m)
 		}
 	}
-	// Both the message and this instance wait. An old backlog that meets an old instance thus survives too.
-	switch wait := c.cfg.UnknownWait; {
-	case c.ignored[m.Type]:
+	if c.ignored[m.Type] {
 		return nil
-	case !handling.CallOf(ctx).Brief && wait > 0 && min(c.notes.since(m.Type), m.Age) < wait:
-		return Unavailable(fmt.Errorf("no handler has the type %q: it waits %v for a deploy that adds one, or that names it in Ignore", m.Type, wait))
-	case !c.cfg.SkipUnknown:
+	}
+	if wait := c.cfg.UnknownWait; wait > 0 && !handling.CallOf(ctx).Brief {
+		// Both the message and this instance wait. An old backlog that meets an old instance thus survives too.
+		waited := c.notes.startWait(m.Type)
+		if min(waited, m.Age) < wait {
+			return Unavailable(fmt.Errorf("no handler has the type %q: it waits %v for a deploy that adds one, or that names it in Ignore", m.Type, wait))
+		}
+	}
+	if !c.cfg.SkipUnknown {
 		return Permanent(fmt.Errorf("no handler has the type %q: add one or name it in Ignore, and requeue the message", m.Type))
 	}
 	c.notes.add(ctx, "message is skipped, because no handler has its type", m)
 	return nil
 }
 
-// unreceived returns the error for a message that had no receipt. The database may have lost both, and may have
+// expectsReceipt reports whether the inbox must know m, unless a producer has enqueued it.
+func (c *Consumer) expectsReceipt(m *relay.Message) bool {
+	replayed := m.Replay != 0 || m.Headers[reserved.ReplayOf] != ""
+	return c.cfg.Source != nil && !replayed && !c.mayBePurged(m.CreatedAt)
+}
+
+// missingReceiptError returns the error for a message that had no receipt. The database may have lost both, and may have
 // received the message again since.
-func (c *Consumer) unreceived(ctx context.Context, m *relay.Message) error {
+func (c *Consumer) missingReceiptError(ctx context.Context, m *relay.Message) error {
 	if c.trail(ctx) != nil {
 		_, stored, err := c.outbox.Content(ctx, m.ID, false)
 		if err != nil {
@@ -71,7 +81,7 @@ func (c *Consumer) unreceived(ctx context.Context, m *relay.Message) error {
 	return Permanent(fmt.Errorf("the message was enqueued here, not received: give the consumer another prefix than %q, which a producer uses", c.outbox.Tables().Prefix))
 }
 
-// purged reports whether the inbox may have forgotten a message of this time.
-func (c *Consumer) purged(at time.Time) bool {
+// mayBePurged reports whether the inbox may have forgotten a message of this time.
+func (c *Consumer) mayBePurged(at time.Time) bool {
 	return c.cfg.Relay.InboxRetention > 0 && time.Since(at) >= c.cfg.Relay.InboxRetention
 }
