@@ -130,7 +130,7 @@ func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
 // message is a duplicate from then on. Package consumer makes such a message dead.
 //
 // After a deadlock, lock timeout or serialization failure, in f or in the commit,
-// Handle pauses briefly and retries, up to Config.Tries runs in total. So f may run
+// Handle waits briefly and retries, up to Config.Tries runs in total. So f may run
 // more than once and must keep no state between runs.
 //
 // If the connection breaks during the commit, Handle looks for the record. It cannot
@@ -250,7 +250,10 @@ func checkNames(consumer, messageID string) error {
 // isZeroID reports whether id is the zero UUID as text, as bytes or in base64.
 func isZeroID(id string) bool {
 	parsed, err := uuid.Parse(id)
-	return err == nil && parsed == uuid.Nil || id == string(uuid.Nil[:]) || strings.TrimSuffix(id, "==") == "AAAAAAAAAAAAAAAAAAAAAA"
+	asText := err == nil && parsed == uuid.Nil
+	asBytes := id == string(uuid.Nil[:])
+	inBase64 := strings.TrimSuffix(id, "==") == "AAAAAAAAAAAAAAAAAAAAAA"
+	return asText || asBytes || inBase64
 }
 
 func checkName(field, remedy, value string, most int) error {

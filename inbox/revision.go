@@ -83,7 +83,7 @@ func (in *Inbox) RecordNext(ctx context.Context, tx outbox.Tx, consumer, key str
 		return false, fmt.Errorf("inbox record: %w", err)
 	}
 	fresh, err = advance(ctx, reviser, sqltx.Unwrap(tx), consumer, at)
-	if gap := (*GapError)(nil); errors.As(err, &gap) {
+	if gap, ok := errors.AsType[*GapError](err); ok {
 		return false, fmt.Errorf("inbox record: %w", gap)
 	}
 	return fresh, in.wrap("inbox record", err)
@@ -113,10 +113,14 @@ func (in *Inbox) Skip(ctx context.Context, tx outbox.Tx, consumer, key string, r
 // advance records the revision if it is the next, and reports whether it was.
 func advance(ctx context.Context, reviser dialect.Reviser, tx outbox.Tx, consumer string, at dialect.Revision) (fresh bool, err error) {
 	last, err := reviser.Advance(ctx, tx, consumer, at)
-	if err == nil && at.Number > last+1 {
-		err = &GapError{Consumer: consumer, Key: at.Key, Expected: last + 1, Given: at.Number}
+	if err != nil {
+		return false, err
 	}
-	return err == nil && at.Number == last+1, err
+	next := last + 1
+	if at.Number > next {
+		return false, &GapError{Consumer: consumer, Key: at.Key, Expected: next, Given: at.Number}
+	}
+	return at.Number == next, nil
 }
 
 // revision checks a call's arguments.

@@ -88,7 +88,8 @@ func (d *Durable) Read(ctx context.Context) (Snapshot, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.found = true
-	d.clock, d.staleUntil = s.clock, s.staleUntil
+	d.clock = s.clock
+	d.staleUntil = s.staleUntil
 	snapshot := Snapshot{Positions: make(map[Key]Position, len(s.rows)), Owners: s.owners}
 	back := 0
 	for key, r := range s.rows {

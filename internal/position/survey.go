@@ -29,12 +29,15 @@ type survey struct {
 	staleUntil time.Time
 }
 
+// survey reads the table and the reports. It also raises the entry [untrackedName] to what the reports show.
 func (t *Table) survey(ctx context.Context) (s survey, err error) {
-	if s.contents, err = t.read(ctx); err != nil {
+	s.contents, err = t.read(ctx)
+	if err != nil {
 		return s, err
 	}
 	s.clock.ours = time.Now()
-	if s.clock.theirs, err = t.entries.Clock(ctx, t.db); err != nil {
+	s.clock.theirs, err = t.entries.Clock(ctx, t.db)
+	if err != nil {
 		return s, err
 	}
 	reports, err := t.reporter.Reports(ctx, t.db)

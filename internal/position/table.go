@@ -123,7 +123,8 @@ func (t *Table) Skip(ctx context.Context, positions []Position) (int, error) {
 			return i, ErrElsewhere
 		}
 		old := r.number
-		r.Skip, r.Moved = true, now.UTC()
+		r.Skip = true
+		r.Moved = now.UTC()
 		r.number = newNumber()
 		if err := t.swap(ctx, old, r.entry()); err != nil {
 			return i, err

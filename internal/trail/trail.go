@@ -19,8 +19,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
-// longest is the number of records above which duplicates are replaced by a mark.
-const longest = 64
+// maxLength is the number of records above which duplicates are replaced by a mark.
+const maxLength = 64
 
 // An Inbox says where a consumer's handlers record their messages.
 type Inbox struct {
@@ -65,7 +65,7 @@ func (t *Trail) Found(ctx context.Context, ids ...string) {
 		return
 	}
 	length := t.replace(nil, ids...)
-	if length <= longest {
+	if length <= maxLength {
 		return
 	}
 	step := t.Next()
