@@ -20,10 +20,12 @@ type receipts struct {
 	consumer *Consumer // nil if the receipts must stay
 	recorder optional.Recorder
 
-	mu       sync.Mutex
-	ids      []string
-	timer    *time.Timer
-	flushing sync.Mutex
+	mu    sync.Mutex
+	ids   []string
+	timer *time.Timer
+
+	// flushing is a lock that is held across queries. A wait for a mutex would stop the clock of testing/synctest.
+	flushing chan struct{}
 }
 
 const (
@@ -34,6 +36,7 @@ const (
 // init decides whether c may delete receipts. All receivers must find the handler's records, and so
 // must a consumer that was given another name. They know only the prefix.
 func (r *receipts) init(c *Consumer) {
+	r.flushing = make(chan struct{}, 1)
 	recorder, finds := dialect.As[optional.Recorder](c.outbox.Store())
 	if finds && c.cfg.Name == c.outbox.Tables().Prefix {
 		r.consumer, r.recorder = c, recorder
@@ -53,10 +56,11 @@ func (r *receipts) drop(ids []string) {
 	}
 }
 
-// flush deletes the receipts now, even if ctx has ended.
+// flush deletes the receipts now, even if ctx has ended. It first waits for a flush that is under way, so
+// that none outlives [Consumer.Run]. Each has its own time limit.
 func (r *receipts) flush(ctx context.Context) {
-	r.flushing.Lock()
-	defer r.flushing.Unlock()
+	r.flushing <- struct{}{}
+	defer func() { <-r.flushing }()
 	ids := r.take()
 	ctx, cancel := once.Afterwards(ctx)
 	defer cancel()
