@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -13,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -284,4 +286,34 @@ func TestSkip(t *testing.T) {
 	if p := f.position(); p.Skip || p.Offset != "50" {
 		t.Errorf("after the move, the position is %+v", p)
 	}
+}
+
+// A wrapper of the sink may store the parts of a batch concurrently. They take turns.
+func TestWaitingPartEndsWithItsContext(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := positioned(t)
+		writer, err := f.o.DB().BeginTx(t.Context(), nil)
+		f.must(err)
+		_, err = writer.ExecContext(t.Context(), "DELETE FROM outbox_done") // takes the write lock
+		f.must(err)
+		time.AfterFunc(3*time.Second, func() { _ = writer.Rollback() })
+
+		slow := []receive.Delivery{step(t, "k", 2)}
+		waiting := []receive.Delivery{step(t, "other", 3)}
+		f.must(f.call(func(ctx context.Context, sink receive.Sink) error {
+			ctx = position.WithPending(ctx, []position.Move{{Key: stepLog, From: "1", To: "3"}})
+			stored := make(chan error, 1)
+			go func() { stored <- sink.Store(ctx, slow) }()
+			synctest.Wait()
+
+			brief, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			began := time.Now()
+			err := sink.Store(brief, waiting)
+			if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || took != time.Second {
+				t.Errorf("got %v after %v, want the deadline after 1s", err, took)
+			}
+			return <-stored
+		}))
+	})
 }

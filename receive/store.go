@@ -86,9 +86,7 @@ func (r *Receiver) storePart(ctx context.Context, part []message, passage *posit
 	if passage == nil {
 		return r.writeWithRetry(ctx, part, nil)
 	}
-	reading, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	err = passage.Step(reading, last, func(move position.Write) (err error) {
+	err = passage.Step(ctx, last, func(move position.Write) (err error) {
 		fresh, err = r.writeWithRetry(ctx, part, move)
 		return err
 	})

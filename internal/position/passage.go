@@ -6,10 +6,13 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync"
+	"time"
 
 	"github.com/outbox-suite/outbox/internal/optional"
 )
+
+// loadTimeout bounds a passage's read of the table.
+const loadTimeout = 30 * time.Second
 
 // A Passage moves positions past one batch. A large batch takes several transactions. Each but the last leaves
 // the offsets alone and gives the entries new numbers, so the next one fails if the database has lost it.
@@ -17,9 +20,11 @@ type Passage struct {
 	keeper *Durable
 	moves  []Move
 
-	mu     sync.Mutex // a wrapper of the sink may store parts concurrently
-	rows   []row      // what the table holds for each move; only the numbers are set until loaded is true
-	loaded bool
+	// stepping is a lock, since a wrapper of the sink may store parts concurrently. It is held across
+	// queries, so a waiter must be able to give up.
+	stepping chan struct{}
+	rows     []row // what the table holds for each move; only the numbers are set until loaded is true
+	loaded   bool
 }
 
 // A Write changes positions in a transaction. After an error, the caller must roll back.
@@ -37,7 +42,7 @@ func (d *Durable) Passage(ctx context.Context, moves []Move) *Passage {
 }
 
 func (d *Durable) newPassage(moves []Move) *Passage {
-	p := &Passage{keeper: d, moves: moves, rows: make([]row, len(moves))}
+	p := &Passage{keeper: d, moves: moves, stepping: make(chan struct{}, 1), rows: make([]row, len(moves))}
 	for i, m := range moves {
 		p.rows[i].number = numberOf(m.From)
 	}
@@ -45,9 +50,14 @@ func (d *Durable) newPassage(moves []Move) *Passage {
 }
 
 // Step calls commit, which must call write in one transaction of the batch. The last step moves the positions.
+// Step waits for a concurrent step until ctx ends.
 func (p *Passage) Step(ctx context.Context, last bool, commit func(write Write) error) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	select {
+	case p.stepping <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-p.stepping }()
 	if last && !p.loaded { // the usual batch needs no read
 		if err := p.step(last, commit); !errors.Is(err, ErrElsewhere) {
 			return err
@@ -63,6 +73,8 @@ func (p *Passage) Step(ctx context.Context, last bool, commit func(write Write) 
 
 // load reads the rows, and fails unless they are where the moves begin.
 func (p *Passage) load(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
 	c, err := p.keeper.table.read(ctx)
 	if err != nil {
 		return err
