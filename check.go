@@ -39,7 +39,8 @@ func (o *Outbox) Check(ctx context.Context) error {
 // warn logs each distinct warning once.
 func (o *Outbox) warn(ctx context.Context, warning string) {
 	warning = shell.Address(warning, shell.Selector(o.tables))
-	if _, logged := o.warned.LoadOrStore(warning, nil); !logged {
+	_, logged := o.warned.LoadOrStore(warning, nil)
+	if !logged {
 		cmp.Or(o.logger, slog.Default()).WarnContext(ctx, "outbox needs attention", "engine", o.dialect.Name(), "finding", warning)
 	}
 }

@@ -80,7 +80,7 @@ func (p *Operator) Pause(ctx context.Context, s Scope, d time.Duration) error {
 		if r.Paused(now) {
 			since = r.Pause.Since
 		}
-		r.Pause = (control.Pause{Since: since, Who: truncate(p.who, 100), Why: truncate(p.why, 300)})
+		r.Pause = control.Pause{Since: since, Who: truncate(p.who, 100), Why: truncate(p.why, 300)}
 		if d > 0 {
 			r.Pause.Until = now.Add(d)
 		}

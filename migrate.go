@@ -23,7 +23,8 @@ func (o *Outbox) Migrate(ctx context.Context) ([]int, error) {
 	if err != nil {
 		return applied, o.wrap("migrate", err)
 	}
-	if _, warning := sqlroutine.Install(ctx, o.store, o.db); warning != "" {
+	_, warning := sqlroutine.Install(ctx, o.store, o.db)
+	if warning != "" {
 		o.warn(ctx, warning)
 	}
 	return applied, nil

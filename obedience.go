@@ -92,9 +92,13 @@ func (o *Outbox) AwaitRelays(ctx context.Context) (ob Obedience, err error) {
 		if err != nil {
 			return ob, err
 		}
-		// Changed is negative if the clock was set back.
 		ob = next
-		if !some || len(ob.Pending) == 0 && (ob.Changed >= 2*control.ClaimWithin || ob.Changed < 0) {
+		if !some {
+			return ob, nil
+		}
+		// Changed is negative if the clock was set back.
+		mayStillClaim := 0 <= ob.Changed && ob.Changed < 2*control.ClaimWithin
+		if len(ob.Pending) == 0 && !mayStillClaim {
 			return ob, nil
 		}
 		if !backoff.Sleep(ctx, 200*time.Millisecond) {

@@ -135,7 +135,8 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 	}
 
 	// First check that tables can be created. Otherwise every scenario would fail, though no promise is broken.
-	if res := try(ctx, &target, &Scenario{run: func(*trial) {}}); res.Status == Failed {
+	res := try(ctx, &target, &Scenario{run: func(*trial) {}})
+	if res.Status == Failed {
 		return report, fmt.Errorf("conformance: set up tables: %s", res.Got)
 	}
 	results := make([]Result, report.Chosen)

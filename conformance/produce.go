@@ -271,11 +271,13 @@ func (t *trial) keepProducing(keys, perTx int) (stop func() (committed, refused,
 			return rolledBack, err
 		}
 		defer tx.Rollback() // after a commit it does nothing
+		if _, err := t.box.Enqueue(ctx, tx, messages...); err != nil {
+			t.record(rolledBack, messages...)
+			return rolledBack, err
+		}
 		became := committed
-		_, err = t.box.Enqueue(ctx, tx, messages...)
+		err = tx.Commit()
 		if err != nil {
-			became = rolledBack
-		} else if err = tx.Commit(); err != nil {
 			became = inDoubt
 		}
 		t.record(became, messages...)

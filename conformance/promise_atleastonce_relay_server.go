@@ -24,7 +24,8 @@ var connectionLost = Scenario{
 		var armed atomic.Int64
 		d := hooked(t.target.Dialect, hooks{before: func(_ context.Context, o op) error {
 			if o.name == "claim" || o.name == "ready" {
-				if n := int(armed.Swap(0)); n > 0 {
+				n := int(armed.Swap(0))
+				if n > 0 {
 					p.CutAt((n+1)/2, n%2 == 0)
 				}
 			}
@@ -118,7 +119,11 @@ var slowConnection = Scenario{
 		t.finishWithoutDuplicates()
 		t.noLeaseLost(slow, fast)
 		p.Delay(20 * time.Millisecond)
-		for lease := 3 * leaseTime; !t.outlastsLease(db, lease); lease *= 2 {
+		for lease := 3 * leaseTime; ; lease *= 2 {
+			conclusive := t.outlastLease(db, lease)
+			if conclusive {
+				break
+			}
 			if lease > 20*leaseTime {
 				t.inconclusive("a relay's statements failed or timed out even with a lease of %v", lease)
 			}
@@ -127,15 +132,19 @@ var slowConnection = Scenario{
 	},
 }
 
-// outlastsLease checks that a relay renews its lease during a publish that takes longer than the lease, and lets
+// outlastLease checks that a relay renews its lease during a publish that takes longer than the lease, and lets
 // the publish finish. It returns false if a statement failed, because the relay may then abandon the publish.
-func (t *trial) outlastsLease(db *sql.DB, lease time.Duration) bool {
+func (t *trial) outlastLease(db *sql.DB, lease time.Duration) bool {
 	var renewals atomic.Int64 // counts the renewals of the message's lane
 	m := t.message("long")
 	lane := dialect.LaneOfKey(dialect.KeyHash(m.Key), t.tables.Lanes)
 	d := hooked(t.target.Dialect, hooks{after: func(_ context.Context, o op, ok bool, err error) error {
-		if o.name == "extend" && o.lane == lane && ok && err == nil && renewals.Add(1) <= 3 {
-			t.advance()
+		renewed := o.name == "extend" && ok && err == nil
+		if renewed && o.lane == lane {
+			n := renewals.Add(1)
+			if n <= 3 {
+				t.advance()
+			}
 		}
 		return err
 	}})

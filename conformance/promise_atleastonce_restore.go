@@ -69,7 +69,8 @@ var dumpedAndRestored = Scenario{
 		t.startMany(2)
 		t.requeueParked()
 		t.finish()
-		if n := t.replay(everything); n < t.broker.count()/2 {
+		n := t.replay(everything)
+		if n < t.broker.count()/2 {
 			t.fail("the copy keeps %d of %d published messages as done, want at least half", n, t.broker.count())
 		}
 	},

@@ -336,7 +336,8 @@ func (t *trial) interrupt(to *trial, cancel bool, attempt func(*trial, *moveAtte
 
 func (t *trial) cutMover(to *trial, a *moveAttempt) point {
 	stopped := atMoved
-	if err := a.run(t.ctx, t.box, to.box, func(p point) { stopped = p }); stopped == atMoved {
+	err := a.run(t.ctx, t.box, to.box, func(p point) { stopped = p })
+	if stopped == atMoved {
 		t.must(err, "resume after %q", a.Seen[max(0, len(a.Seen)-3):])
 	}
 	return stopped

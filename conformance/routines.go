@@ -22,7 +22,8 @@ import (
 // installRoutines creates the routines, if the engine has any. It skips the scenario if the server refuses them.
 func (t *trial) installRoutines() {
 	defer awaitTurn(t.box)()
-	if _, warning := sqlroutine.Install(context.WithoutCancel(t.ctx), t.store(), t.db); warning != "" {
+	_, warning := sqlroutine.Install(context.WithoutCancel(t.ctx), t.store(), t.db)
+	if warning != "" {
 		t.cancel(skipError(warning))
 		runtime.Goexit()
 	}
@@ -59,12 +60,8 @@ func given(s string) sql.Null[string] { return sql.Null[string]{V: s, Valid: tru
 // isText reports whether every server accepts s as text.
 func isText(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, "\x00") }
 
-// expressible reports whether the engine could pass a call's arguments to its routine. If not, it
-// adds the case to the result.
-func (t *trial) expressible(what string, err error) bool {
-	if !errors.Is(err, errors.ErrUnsupported) {
-		return true
-	}
+// noteOmitted adds to the result a case whose arguments the engine cannot pass to its routine.
+func (t *trial) noteOmitted(what string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.omitted == "" {
@@ -72,7 +69,6 @@ func (t *trial) expressible(what string, err error) bool {
 	} else if !strings.Contains(t.omitted, what) {
 		t.omitted += ", " + what
 	}
-	return false
 }
 
 // call makes a call that must write m, and returns the message's id. If m has no id, any id will do.
@@ -80,7 +76,8 @@ func (t *trial) expressible(what string, err error) bool {
 func (w *write) call(what string, m outbox.Message, c optional.RoutineCall) uuid.UUID {
 	t := w.t
 	text, err := t.routines().Enqueue(t.ctx, w.tx, c)
-	if !t.expressible(what, err) {
+	if errors.Is(err, errors.ErrUnsupported) {
+		t.noteOmitted(what)
 		var ids []uuid.UUID
 		ids, err = w.box.Enqueue(t.ctx, w.tx, m)
 		t.must(err, "enqueue %s", what)
@@ -126,8 +123,10 @@ func (t *trial) refusesCall(what, argument string, c optional.RoutineCall) {
 // malformed text before the routine runs. It then commits, as a careless program would.
 func (t *trial) refusesIn(db *sql.DB, what, argument string, call func(tx *sql.Tx) error) {
 	tx := t.beginTx(db)
-	switch err := call(tx); {
-	case !t.expressible(what, err):
+	err := call(tx)
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		t.noteOmitted(what)
 	case err == nil:
 		t.error("the routine accepted %s", what)
 	case unserved(t.target.Dialect, err), argument != "" && !strings.Contains(err.Error(), "outbox: "+argument+" "):

@@ -29,7 +29,7 @@ func (t *trial) openSnapshot() (end func()) {
 			continue
 		}
 		// A server may refuse the level only at the first read.
-		if tx.QueryRowContext(t.ctx, "SELECT COUNT(*) FROM "+tableNames(t.box)[0]).Scan(new(int64)) != nil {
+		if err := tx.QueryRowContext(t.ctx, "SELECT COUNT(*) FROM "+tableNames(t.box)[0]).Scan(new(int64)); err != nil {
 			_ = tx.Rollback()
 			continue
 		}

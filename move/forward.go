@@ -83,7 +83,8 @@ func (m *mover) send(ctx context.Context, table dialect.Table, records []dialect
 	if err := fits(check, table, records); err != nil {
 		return fmt.Errorf("%w: raise the limit, or see docs/porting.md", err)
 	}
-	switch err := m.insert(ctx, table, records, false); {
+	err := m.insert(ctx, table, records, false)
+	switch {
 	case m.to.box.Dialect().Classify(err) != dialect.Duplicate:
 		return err
 	case len(records) == 1:

@@ -105,7 +105,11 @@ func (s *side) addRules(ctx context.Context, entries []dialect.Entry) error {
 	}
 	for _, e := range entries {
 		var rule control.Rule
-		readable := !control.IsHandlers(e) && json.Unmarshal([]byte(e.Value), &rule) == nil
+		readable := false
+		if !control.IsHandlers(e) {
+			err := json.Unmarshal([]byte(e.Value), &rule)
+			readable = err == nil
+		}
 		if readable && slices.ContainsFunc(own, func(r control.Rule) bool { return r.Scope == rule.Scope && !r.Changed.IsZero() }) {
 			continue
 		}

@@ -113,7 +113,8 @@ func withoutTx(ctx context.Context, db dialect.DB, do func(c *sql.Conn) (ended b
 	defer back()
 	over, err := do(c)
 	if !over {
-		if failed := endTx(ctx, c, "ROLLBACK"); err == nil {
+		failed := endTx(ctx, c, "ROLLBACK")
+		if err == nil {
 			err = failed
 		}
 	}

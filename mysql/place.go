@@ -19,7 +19,8 @@ func (s *store) findStrangers(ctx context.Context, tx *sql.Tx, st *standing) err
 			if !ok {
 				continue
 			}
-			switch columns, err := columnsOf(ctx, tx, s.name(table)); {
+			columns, err := columnsOf(ctx, tx, s.name(table))
+			switch {
 			case engine == "", err == nil && !sqlstore.Resembles(table, columns):
 				st.Take(table)
 			case err != nil && !isDenied(err) && !isMissing(err):

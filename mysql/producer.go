@@ -61,7 +61,8 @@ var _ dialect.Canceler = (*store)(nil)
 // which locks no gap. Only if the snapshot proves outdated, or tx cannot read, does Cancel search.
 func (s *store) Cancel(ctx context.Context, tx dialect.Tx, id [16]byte) (canceled bool, err error) {
 	defer func() { err = explain(ctx, err) }()
-	switch pos, err := dialect.LookUp(ctx, tx, s.sql.findScheduled, id[:]); {
+	pos, err := dialect.LookUp(ctx, tx, s.sql.findScheduled, id[:])
+	switch {
 	case errors.Is(err, dialect.ErrCannotRead):
 	case err != nil:
 		return false, err

@@ -45,12 +45,16 @@ func (s *store) replaceRoutine(ctx context.Context, tx *sql.Tx, r optional.Routi
 	if err == nil {
 		err = s.rehearse(ctx, tx, grants)
 	}
-	switch {
-	case !isDenied(err) && !hasNumber(err, 1044, 1370): // ER_DBACCESS_DENIED_ERROR, ER_PROCACCESS_DENIED_ERROR
+	if !isDenied(err) && !hasNumber(err, 1044, 1370) { // ER_DBACCESS_DENIED_ERROR, ER_PROCACCESS_DENIED_ERROR
 		return append(replace, grantAll(grants, strings.TrimPrefix(old.Drop, "DROP PROCEDURE "))...), true, err
-	case sqlroutine.Fits(old, s.tables.Lanes):
-	case s.rehearse(ctx, tx, nil) == nil:
+	}
+	if sqlroutine.Fits(old, s.tables.Lanes) {
+		return nil, false, fmt.Errorf("%w (%w)", errGrantsLost, err)
+	}
+	if err := s.rehearse(ctx, tx, nil); err == nil {
 		return replace, false, nil
+	}
+	switch {
 	case s.checksLanes(ctx, tx):
 	case strings.HasPrefix(r.Name, s.tables.Prefix+"_enqueue"):
 		// Failing calls are better than a key in two lanes. Drop the routine now, because the first creation will fail.

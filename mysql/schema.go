@@ -142,7 +142,8 @@ func (s *store) findUnseen(ctx context.Context, tx *sql.Tx, st *standing) error 
 		if len(st.engines) == 0 || st.Tables[table] != diagnose.Absent {
 			continue
 		}
-		switch _, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, "SELECT 1 FROM "+s.name(table)+" LIMIT 0"); {
+		_, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, "SELECT 1 FROM "+s.name(table)+" LIMIT 0")
+		switch {
 		case err == nil, isDenied(err): // without an error, a migration has just created it
 			st.Tables[table], st.denied = diagnose.Unseen, cmp.Or(err, st.denied)
 		case !isMissing(err):

@@ -71,7 +71,8 @@ func (u *unpacker) read(ctx context.Context, tx *sql.Tx, b *sqlstore.Budget, sta
 		return err
 	}
 	defer func() {
-		if closing := rows.Close(); err == nil {
+		closing := rows.Close()
+		if err == nil {
 			err = closing
 		}
 	}()

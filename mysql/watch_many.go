@@ -67,7 +67,7 @@ func (w *watch) Look(ctx context.Context, outboxes []dialect.Tables) (work []int
 			return nil, err
 		}
 		for _, r := range results {
-			w.readings[outboxes[r.i]] = (reading{now, r.work || r.soon})
+			w.readings[outboxes[r.i]] = reading{now, r.work || r.soon}
 			if r.work {
 				work = append(work, r.i)
 			}

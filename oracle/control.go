@@ -42,7 +42,8 @@ func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.En
 		if old == 0 {
 			return true, sqlstore.Exec(ctx, tx, own.sql.addEntry, e.Number, raw(e.Value), kind, name)
 		}
-		switch found, err := sqlstore.QueryRow(ctx, tx, []any{new(int64)}, own.sql.lockEntry, kind, name, old); {
+		found, err := sqlstore.QueryRow(ctx, tx, []any{new(int64)}, own.sql.lockEntry, kind, name, old)
+		switch {
 		case !found:
 			return false, err
 		case e.Number == 0:

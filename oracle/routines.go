@@ -134,8 +134,8 @@ func (s *store) compileError(ctx context.Context, tx *sql.Tx, name string) error
 // Migrate it takes no lock, so it tries again if another process created or dropped a routine meanwhile.
 func (s *store) alterRoutines(ctx context.Context, db dialect.DB, names []string, do func(*sql.Tx) error) (err error) {
 	for range len(names) + 1 {
-		// The name exists (1, 955), or no longer does (4043).
 		err = s.write(ctx, db, do)
+		// The name exists (1, 955), or no longer does (4043).
 		if !hasCode(err, 1, 955, 4043) && (engine{}).Classify(err) != dialect.Conflict {
 			break
 		}

@@ -145,7 +145,8 @@ func (s *store) standingMeta(ctx context.Context, tx *sql.Tx, st *standing) erro
 			return err
 		}
 	}
-	m.Version, m.HasID = max(m.Serves, m.Version), len(st.id) > 0
+	m.Version = max(m.Serves, m.Version)
+	m.HasID = len(st.id) > 0
 	if found {
 		st.Row = &m
 	}

@@ -102,7 +102,8 @@ func InTx(ctx context.Context, conn *pgx.Conn, do func(tx pgx.Tx, last dialect.T
 		}
 		ended, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		if undone := tx.Rollback(ended); err == nil && undone != nil {
+		undone := tx.Rollback(ended)
+		if err == nil && undone != nil {
 			err = undone
 		}
 	}()

@@ -12,7 +12,12 @@ import (
 // sizes. If a row exceeds its share, Ready uses the query that sums them.
 func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
 	batch, bytes := batchOf{lane, limit, readyColumns, decodeReady}, sqlstore.MaxBytes(limit)
-	if len(limit.Except) == 0 && s.summing.Add(-1) < 0 {
+	trySmall := false
+	if len(limit.Except) == 0 {
+		left := s.summing.Add(-1)
+		trySmall = left < 0
+	}
+	if trySmall {
 		share := (bytes - 1) / int64(max(1, limit.Rows))
 		rows, err := messages(ctx, s.on(db), batch, s.sql.readySmall, lane, after, limit.Rows, share, limit.Server)
 		if err != nil || !slices.ContainsFunc(rows, func(r dialect.Row) bool { return r.Seq == 0 }) {

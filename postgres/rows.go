@@ -71,7 +71,8 @@ func withConn(ctx context.Context, pool *sql.DB, do func(conn *pgx.Conn) error) 
 		return err
 	}
 	defer func() {
-		if closing := conn.Close(); err == nil {
+		closing := conn.Close()
+		if err == nil {
 			err = closing
 		}
 	}()
@@ -133,7 +134,8 @@ type decoder struct {
 // message decodes messageColumns into a zero row.
 func (d *decoder) message(r *dialect.Row) {
 	r.Seq = d.int(0)
-	if copy(r.ID[:], d.values[1]) != len(r.ID) {
+	copied := copy(r.ID[:], d.values[1])
+	if copied != len(r.ID) {
 		d.err = fmt.Errorf("id has %d bytes, not %d", len(d.values[1]), len(r.ID))
 	}
 	r.Topic = d.common(2)

@@ -76,8 +76,8 @@ func (s *store) standing(ctx context.Context, on querier) (st standing, err erro
 		return st, err
 	}
 	if st.Row != nil && slices.ContainsFunc(tablesOf(st.Row.Version), func(table string) bool { return st.get(table) == nil }) {
-		st.place, err = s.locate(ctx, on)
-		if err != nil { // a step may have committed between the two reads
+		st.place, err = s.locate(ctx, on) // a step may have committed between the two reads
+		if err != nil {
 			return st, err
 		}
 	}

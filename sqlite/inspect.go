@@ -127,7 +127,8 @@ func (s *store) inspectSchema(ctx context.Context, tx *sql.Tx, in *diagnose.Repo
 	for _, i := range st.unindexed {
 		in.NoIndex(s.name(i.table), s.name(i.name))
 	}
-	switch c, err := s.counter(ctx, tx, newestRows); {
+	c, err := s.counter(ctx, tx, newestRows)
+	switch {
 	case err != nil:
 		return err
 	case c.harmful():

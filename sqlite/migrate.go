@@ -26,8 +26,8 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 		if err := sqlstore.Exec(ctx, tx, s.sql.lockSchema); err != nil {
 			return err
 		}
-		p, err = s.plan(ctx, tx)
-		if err != nil { // another process may have been faster
+		p, err = s.plan(ctx, tx) // another process may have been faster
+		if err != nil {
 			return err
 		}
 		if err := s.repair(ctx, tx, p); err != nil {

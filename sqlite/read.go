@@ -24,7 +24,8 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 }
 
 func (s *store) readReady(ctx context.Context, db sqlstore.Querier, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
-	if s.unpackable.Add(-1) < 0 {
+	left := s.unpackable.Add(-1)
+	if left < 0 {
 		rows, ok, err := s.readPacked(ctx, db, lane, after, limit)
 		if ok || err != nil {
 			return rows, err

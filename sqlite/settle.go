@@ -99,7 +99,8 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 		s.unlock()
 	case <-one.done:
 	case <-ctx.Done():
-		if s.settlements.remove(one) {
+		removed := s.settlements.remove(one)
+		if removed {
 			return false, ctx.Err()
 		}
 	}
@@ -122,11 +123,14 @@ func (s *store) settle(one *settlement) {
 		}
 		return one.err != nil
 	})
-	if len(group) > 1 && s.settleTogether(one.ctx, one.db, group) == nil {
-		for _, one := range group {
-			close(one.done)
+	if len(group) > 1 {
+		err := s.settleTogether(one.ctx, one.db, group)
+		if err == nil {
+			for _, one := range group {
+				close(one.done)
+			}
+			return
 		}
-		return
 	}
 	for _, one := range group {
 		one.err = s.transaction(one.ctx, one.db, func(tx *sql.Tx) (err error) {

@@ -59,7 +59,8 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 		return socket, err
 	})
 	conn, err := own.Connect(ctx)
-	if !stop() {
+	stopped := stop()
+	if !stopped {
 		return nil, ctx.Err()
 	}
 	if err != nil {

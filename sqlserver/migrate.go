@@ -139,10 +139,11 @@ func (s *store) explain(ctx context.Context, db dialect.DB, err error) error {
 		return err
 	}
 	var user, schema string
-	if read(ctx, db, func(tx *sql.Tx) (err error) {
+	readErr := read(ctx, db, func(tx *sql.Tx) (err error) {
 		user, schema, err = s.who(ctx, tx)
 		return err
-	}) != nil {
+	})
+	if readErr != nil {
 		return err
 	}
 	return fmt.Errorf("user %s may not migrate schema %s: migrate as a member of db_owner, or have one run what `outbox schema` prints: %w",

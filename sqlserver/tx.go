@@ -49,8 +49,8 @@ func newTransaction(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*t
 	outliving, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stopGrace := context.AfterFunc(ctx, func() { time.AfterFunc(replyGrace, cancel) })
 	t := &transaction{ctx: ctx, ended: make(chan struct{}), release: func() { release(); stopGrace(); cancel() }}
-	t.tx, err = db.BeginTx(timedOut{outliving}, opts)
-	if err != nil { //nolint:contextcheck // it wraps outliving
+	t.tx, err = db.BeginTx(timedOut{outliving}, opts) //nolint:contextcheck // it wraps outliving
+	if err != nil {
 		t.release()
 		return nil, callersError(ctx, err)
 	}
@@ -94,7 +94,8 @@ func (t *transaction) Rollback() error {
 
 // end commits or rolls back. Later calls wait for the first.
 func (t *transaction) end(how func() error) error {
-	if t.ending.Swap(true) {
+	already := t.ending.Swap(true)
+	if already {
 		<-t.ended
 		return callersError(t.ctx, sql.ErrTxDone)
 	}

@@ -112,7 +112,8 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 		minor := func(a dialect.ParkedReason) bool {
 			return a.State == outbox.Shelved || r.Dead > 0 && a.State != outbox.Dead
 		}
-		if rows := reasons(slices.DeleteFunc(newest.All, minor)); len(rows) > 0 {
+		rows := reasons(slices.DeleteFunc(newest.All, minor))
+		if len(rows) > 0 {
 			r.Reason = rows[0].Reason
 		}
 	}

@@ -148,7 +148,8 @@ func payloadOf(b []byte, show bool) payload {
 	}
 	if len(b) <= maxShown && json.Valid(b) && statusreport.Nesting(b) <= maxNested {
 		var indented bytes.Buffer
-		if json.Indent(&indented, b, "", "  ") == nil && indented.Len() <= 4*maxShown {
+		err := json.Indent(&indented, b, "", "  ")
+		if err == nil && indented.Len() <= 4*maxShown {
 			p.Kind, p.Text = "JSON, indented for reading", lines(indented.String())
 			return p
 		}

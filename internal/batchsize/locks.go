@@ -18,7 +18,10 @@ func Insist(ctx context.Context, d dialect.Dialect, do func() error) error {
 	defer cancel()
 	for try := 1; ; try++ {
 		err := do()
-		if d.Classify(err) != dialect.Conflict || !backoff.Sleep(patient, backoff.Shared.Pause(try, 10*time.Millisecond, time.Second)) {
+		if d.Classify(err) != dialect.Conflict {
+			return err
+		}
+		if !backoff.Sleep(patient, backoff.Shared.Pause(try, 10*time.Millisecond, time.Second)) {
 			return err
 		}
 	}

@@ -160,7 +160,8 @@ func Change(ctx context.Context, c dialect.Controller, db dialect.DB, scope Scop
 			return false, err
 		}
 		r := find(rules, scope)
-		if !edit(&r, now) {
+		edited := edit(&r, now)
+		if !edited {
 			return false, nil
 		}
 		r.Changed = now

@@ -45,7 +45,12 @@ func LastWrongHash(ctx context.Context, store dialect.Store, db dialect.DB) (las
 	if c, ok := dialect.As[dialect.Controller](store); ok {
 		entries, _ := c.Entries(ctx, db, warningKind)
 		for _, e := range entries {
-			if now, err := c.Clock(ctx, db); err == nil && e.Name == wrongHashName && json.Unmarshal([]byte(e.Value), &last) == nil {
+			now, err := c.Clock(ctx, db)
+			if err != nil || e.Name != wrongHashName {
+				continue
+			}
+			err = json.Unmarshal([]byte(e.Value), &last)
+			if err == nil {
 				age = min(age, max(0, now.Sub(time.UnixMicro(e.Number))))
 			}
 		}

@@ -66,7 +66,10 @@ func (j *Job) Do(ctx context.Context) (handled bool, err error) {
 		} else if class != dialect.Conflict {
 			return false, j.explain(stage, unknown, err)
 		}
-		if try == j.Tries || !backoff.Sleep(ctx, backoff.Shared(backoff.Ceiling(try, 10*time.Millisecond, 320*time.Millisecond))) {
+		if try == j.Tries {
+			return false, j.explain(stage, unknown, err)
+		}
+		if !backoff.Sleep(ctx, backoff.Shared(backoff.Ceiling(try, 10*time.Millisecond, 320*time.Millisecond))) {
 			return false, j.explain(stage, unknown, err)
 		}
 	}

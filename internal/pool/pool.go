@@ -90,7 +90,11 @@ func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
 
 // raise restores the user's connection limit, unless the user has changed the limit meanwhile.
 func (p *pool) raise() {
-	stuck := p.db.Stats().Idle == 0 && p.db.Stats().InUse > 0 && !p.answers()
+	stuck := false
+	if p.db.Stats().Idle == 0 && p.db.Stats().InUse > 0 {
+		err := p.ping()
+		stuck = err != nil
+	}
 	p.starved.Store(stuck)
 	p.alone <- struct{}{}
 	if p.db.Stats().MaxOpenConnections == p.low {
@@ -100,16 +104,16 @@ func (p *pool) raise() {
 	p.low = 0
 	<-p.alone
 	if stuck {
-		p.answers() // waiting calls get this connection, or open their own
+		_ = p.ping() // waiting calls get this connection, or open their own
 		time.AfterFunc(5*time.Minute, func() { p.starved.Store(false) })
 	}
 }
 
-// answers reports whether the pool yields a working connection within starvedAfter.
-func (p *pool) answers() bool {
+// ping fails unless the pool yields a working connection within starvedAfter.
+func (p *pool) ping() error {
 	ctx, cancel := context.WithTimeout(context.Background(), starvedAfter)
 	defer cancel()
-	return p.db.PingContext(ctx) == nil
+	return p.db.PingContext(ctx)
 }
 
 // again wraps a server's refusal so that package sql retries the call.

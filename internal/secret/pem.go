@@ -26,7 +26,7 @@ func ReadRoots(name string) (*x509.CertPool, error) {
 		return nil, err
 	}
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(text) {
+	if ok := roots.AppendCertsFromPEM(text); !ok {
 		return nil, fmt.Errorf("%s has no certificates in PEM", name)
 	}
 	return roots, nil

@@ -50,7 +50,11 @@ func (s *Source) content(ctx context.Context, r *Row, payload bool) (c dialect.C
 		return c, nil, errors.ErrUnsupported
 	}
 	c, found, err := viewer.ViewContent(ctx, s.db, r.ID, payload)
-	if !found || json.Unmarshal([]byte(c.Headers), &headers) != nil {
+	if !found {
+		return c, nil, err
+	}
+	malformed := json.Unmarshal([]byte(c.Headers), &headers) != nil
+	if malformed {
 		return c, nil, err
 	}
 	return c, headers, nil

@@ -80,7 +80,10 @@ func (s *Source) walk(ctx context.Context, f Filter, after int64, visit func(*Ro
 	each := func(page []Row) error {
 		for i := range page {
 			r := &page[i]
-			if !f.late(r, begun) && f.accepts(r, begun) && !visit(r) {
+			if f.late(r, begun) || !f.accepts(r, begun) {
+				continue
+			}
+			if !visit(r) {
 				return errEnough
 			}
 		}

@@ -57,10 +57,12 @@ func (l *Looks) Look(ctx context.Context, outboxes []dialect.Tables) (work []int
 		return nil, err
 	}
 	defer func() { _ = rows.Close() }()
-	for i := 0; rows.Next(); work = append(work, i) {
+	for rows.Next() {
+		var i int
 		if err := rows.Scan(&i); err != nil {
 			return nil, err
 		}
+		work = append(work, i)
 	}
 	return work, rows.Err()
 }

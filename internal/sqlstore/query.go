@@ -38,7 +38,8 @@ func Each(ctx context.Context, q Querier, scan func(*sql.Rows) error, statement 
 		return err
 	}
 	defer func() {
-		if closing := rows.Close(); err == nil {
+		closing := rows.Close()
+		if err == nil {
 			err = closing
 		}
 	}()

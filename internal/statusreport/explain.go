@@ -32,7 +32,8 @@ func (c Controls) Unexplained(s outbox.Stats, waits Waits) (outbox.Stats, Waits)
 		s.OldestReady = min(s.OldestReady, left.Oldest().Age)
 	}
 	// A pace turns shelved messages into retries for a moment, so one read may see them and the next not.
-	retries = retries || c.explained != nil && s.Retry > 0 && !slices.ContainsFunc(waits, isRetry)
+	fleeting := c.explained != nil && s.Retry > 0 && !slices.ContainsFunc(waits, isRetry)
+	retries = retries || fleeting
 	if retries {
 		s.Retry = 0
 	}

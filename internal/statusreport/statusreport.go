@@ -61,7 +61,11 @@ func Ask[T any](ctx context.Context, s *Server, timeout time.Duration, read func
 func (s *Server) check(ctx context.Context, timeout time.Duration) error {
 	s.turn <- struct{}{}
 	defer func() { <-s.turn }()
-	if s.down == nil && s.suspect.Swap(false) {
+	if s.down != nil {
+		return s.down
+	}
+	suspect := s.suspect.Swap(false)
+	if suspect {
 		_, s.down = Within(ctx, timeout, func(ctx context.Context) (any, error) { return nil, s.db.PingContext(ctx) })
 	}
 	return s.down

@@ -44,7 +44,8 @@ var standbyName = regexp.MustCompile(`"(?:[^"]|"")*"|\*`)
 // its last report had a flush position. So report follows up at once with a second report that has none. pglogrepl
 // cannot send such a report.
 func report(conn *pgconn.PgConn, r *reader, wantReply bool) error {
-	if released := r.released.Swap(0); released != 0 {
+	released := r.released.Swap(0)
+	if released != 0 {
 		conn.Frontend().Send(status(released, released, false))
 	}
 	conn.Frontend().Send(status(r.read.Load(), 0, wantReply))

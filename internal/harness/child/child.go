@@ -51,7 +51,7 @@ func Talk[Line any](name string, cmd *exec.Cmd, hear func(Line)) (*Process, erro
 	return p.start(func() {
 		for lines := json.NewDecoder(out); ; {
 			var line Line
-			if lines.Decode(&line) != nil {
+			if err := lines.Decode(&line); err != nil {
 				return // the process has ended, perhaps in the middle of a line
 			}
 			hear(line)

@@ -12,9 +12,12 @@ const CanPause = true
 
 // Pause freezes the process with SIGSTOP, and waits until the signal has taken effect.
 func (p *Process) Pause() error {
-	// The system reports a pause only once.
-	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil || p.paused.Swap(true) {
+	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		return err
+	}
+	already := p.paused.Swap(true)
+	if already {
+		return nil // the system reports a stop only once
 	}
 	for {
 		_, err := syscall.Wait4(p.cmd.Process.Pid, new(syscall.WaitStatus), syscall.WUNTRACED, nil)

@@ -59,7 +59,12 @@ func (s *fileSource) String() string { return "the demo's file" }
 
 func (s *fileSource) Receive(ctx context.Context, sink receive.Sink) error {
 	defer s.stop()
-	for at, seen, last := int64(0), 0, false; !last && backoff.Sleep(ctx, 5*time.Millisecond); {
+	var at int64
+	seen := 0
+	for last := false; !last; {
+		if !backoff.Sleep(ctx, 5*time.Millisecond) {
+			break
+		}
 		select {
 		case <-s.finished:
 			last = true
@@ -75,10 +80,13 @@ func (s *fileSource) Receive(ctx context.Context, sink receive.Sink) error {
 		if s.err != nil {
 			return s.err
 		}
-		at, seen = at+int64(len(lines)), seen+len(batch)
+		at += int64(len(lines))
+		seen += len(batch)
 		if !s.rewound && seen >= s.Orders*perOrder/2 {
 			s.say("the consumer loses its place and begins again at the start of the file")
-			s.rewound, at, last = true, 0, false
+			s.rewound = true
+			at = 0
+			last = false
 		}
 	}
 	s.err = s.awaitEmpty(ctx, s.far)

@@ -150,7 +150,10 @@ func (d *demo) write(ctx context.Context, items <-chan planned) error {
 			if err == nil || errors.Is(err, errRollsBack) && item.fate == rollsBack {
 				break
 			}
-			if try == 20 || d.shop.Dialect().Classify(err) != dialect.Conflict || !backoff.Sleep(ctx, rand.N(time.Duration(try)*10*time.Millisecond)) {
+			if try == 20 || d.shop.Dialect().Classify(err) != dialect.Conflict {
+				return err
+			}
+			if !backoff.Sleep(ctx, rand.N(time.Duration(try)*10*time.Millisecond)) {
 				return err
 			}
 		}

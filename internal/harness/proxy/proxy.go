@@ -245,8 +245,10 @@ func (p *Proxy) pipe(l *link, from, to net.Conn, up bool) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buf)
-		if n > 0 && !p.forward(l, to, buf[:n], up) {
-			return
+		if n > 0 {
+			if ok := p.forward(l, to, buf[:n], up); !ok {
+				return
+			}
 		}
 		if err != nil {
 			return

@@ -232,7 +232,8 @@ const tries = 5
 // try runs do in a transaction, and again after a conflict.
 func (s *Search) try(ctx context.Context, run sqlstore.Reader, do func(*sql.Tx) error) error {
 	for try := 1; ; try++ {
-		if err := run(ctx, s.db, do); err == nil || try == tries || ctx.Err() != nil || s.e.Classify(err) != dialect.Conflict {
+		err := run(ctx, s.db, do)
+		if err == nil || try == tries || ctx.Err() != nil || s.e.Classify(err) != dialect.Conflict {
 			return err
 		}
 	}

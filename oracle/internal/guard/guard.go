@@ -38,7 +38,8 @@ type guard struct{ driver.Connector }
 func (g guard) Connect(ctx context.Context) (driver.Conn, error) {
 	l := &login{ctx: ctx, stop: func() bool { return true }}
 	inner, err := g.Connector.Connect(context.WithValue(ctx, loginKey{}, l))
-	if !l.stop() { // ctx has closed the socket
+	stopped := l.stop()
+	if !stopped { // ctx has closed the socket
 		if err == nil {
 			_ = inner.Close()
 			return nil, ctx.Err()

@@ -103,7 +103,11 @@ func (o *Opened) prefixes(ctx context.Context) (found []string) {
 	}
 	defer func() { _ = rows.Close() }()
 	tables := make(map[string]bool)
-	for name := ""; rows.Next() && rows.Scan(&name) == nil; {
+	for rows.Next() {
+		var name string
+		if err := rows.Scan(&name); err != nil {
+			break
+		}
 		tables[name] = true
 	}
 	if rows.Err() != nil {

@@ -133,7 +133,8 @@ func (l *rdsLogin) configure(region string) error {
 	if err != nil {
 		return err
 	}
-	l.region, l.credentials = cmp.Or(region, cfg.Region), cfg.Credentials
+	l.region = cmp.Or(region, cfg.Region)
+	l.credentials = cfg.Credentials
 	if l.region == "" {
 		return errors.New("the region is unknown: add the option aws_region, or set AWS_REGION")
 	}

@@ -123,6 +123,14 @@ func (o *objects) Next() ([]byte, Position, error) {
 	return text, Position{"object", o.number}, err
 }
 
+// readPastArray returns io.EOF if nothing follows the array, and another error otherwise.
+func (o *objects) readPastArray() error {
+	if _, err := o.decoder.Token(); err != nil {
+		return err
+	}
+	return errors.New("follows the end of the array: give one array, or one object per line")
+}
+
 func (o *objects) read() (text json.RawMessage, err error) {
 	if o.array && o.number == 1 {
 		if _, err := o.decoder.Token(); err != nil { // [
@@ -131,12 +139,11 @@ func (o *objects) read() (text json.RawMessage, err error) {
 	}
 	if !o.array || o.decoder.More() {
 		err = o.decoder.Decode(&text)
-	} else if _, err = o.decoder.Token(); err == nil { // ]
-		_, err = o.decoder.Token()
+	} else {
+		_, err = o.decoder.Token() // ]
 		if err == nil {
-			err = errors.New("follows the end of the array: give one array, or one object per line")
+			return nil, o.readPastArray()
 		}
-		return nil, err
 	}
 	if o.array && errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF

@@ -110,7 +110,8 @@ func set(m *outbox.Message, name string, raw json.RawMessage) error {
 	case "expires_at":
 		m.Deadline, err = deadline(raw)
 	case "revision":
-		if json.Unmarshal(raw, &m.Revision) != nil || string(raw) == "null" {
+		err = json.Unmarshal(raw, &m.Revision)
+		if err != nil || string(raw) == "null" {
 			err = errors.New("revision is not a whole number")
 		}
 	default:
@@ -123,7 +124,8 @@ func set(m *outbox.Message, name string, raw json.RawMessage) error {
 // them and so merge different keys.
 func text(name string, raw json.RawMessage) (string, error) {
 	var s string
-	if len(raw) == 0 || raw[0] != '"' || json.Unmarshal(raw, &s) != nil {
+	err := json.Unmarshal(raw, &s)
+	if err != nil || raw[0] != '"' { // Unmarshal accepts null
 		return "", fmt.Errorf("%s is not a string", name)
 	}
 	const replaced = "\ufffd"
@@ -227,7 +229,8 @@ func duration(name string, raw json.RawMessage) (time.Duration, error) {
 		}
 		return d, nil
 	}
-	if string(raw) == "null" || json.Unmarshal(raw, &seconds) != nil || seconds < 0 {
+	err := json.Unmarshal(raw, &seconds)
+	if err != nil || string(raw) == "null" || seconds < 0 {
 		return 0, errShape
 	}
 	if seconds > math.MaxInt64/float64(time.Second)-1 {

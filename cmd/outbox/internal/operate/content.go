@@ -31,8 +31,11 @@ func contentOf(c outbox.Content) content {
 	out := content{ContentType: c.ContentType, Headers: map[string]string{}, PayloadBytes: c.Size, DataBase64: c.Payload}
 	if outbox.IsErased(c.Headers) {
 		out.Erased = true
-	} else if c.Headers != "" && json.Unmarshal([]byte(c.Headers), &out.Headers) != nil || out.Headers == nil {
-		out.Headers, out.RawHeaders = map[string]string{}, c.Headers
+	} else if c.Headers != "" {
+		err := json.Unmarshal([]byte(c.Headers), &out.Headers)
+		if err != nil || out.Headers == nil {
+			out.Headers, out.RawHeaders = map[string]string{}, c.Headers
+		}
 	}
 	if readableJSON(c.Payload) {
 		out.Data = c.Payload

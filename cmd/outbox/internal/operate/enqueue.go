@@ -193,7 +193,11 @@ func (e *enqueuer) read(ctx context.Context, in io.Reader, most int, chunks chan
 		if end {
 			inTx = 0
 		}
-		if (end || len(c.messages) == most || size >= chunkBytes) && !send(end) {
+		full := len(c.messages) == most || size >= chunkBytes
+		if !end && !full {
+			continue
+		}
+		if ok := send(end); !ok {
 			return
 		}
 	}

@@ -277,7 +277,8 @@ func movement(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer) (str
 	if err != nil {
 		return "", err
 	}
-	switch done, err := viewer.ViewDone(ctx, o.DB(), 1); {
+	done, err := viewer.ViewDone(ctx, o.DB(), 1)
+	switch {
 	case err != nil:
 		return "", fmt.Errorf("done: %w", err)
 	case len(idle) == o.Tables().Lanes:

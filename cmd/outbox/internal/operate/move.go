@@ -154,7 +154,8 @@ func tellAboutRoutines(ctx context.Context, p *cli.Process, from, to *outbox.Out
 		p.Tell("note: %s has no routines: producers that call them need the function in docs/producers.md\n", to.Dialect().Name())
 	}
 	// The move has tried this already, and went on if it failed.
-	if _, warning := sqlroutine.Install(ctx, to.Store(), to.DB()); warning != "" {
+	_, warning := sqlroutine.Install(ctx, to.Store(), to.DB())
+	if warning != "" {
 		p.Tell("warning: on the target, %s\n", cli.Printable(warning))
 	}
 }
@@ -214,7 +215,8 @@ func (r *moveRun) openTarget(ctx context.Context) (box *outbox.Outbox, done func
 		return nil, nil, cli.Usage(err)
 	}
 	done = func() { _ = db.Close() }
-	switch o, failed := to.Bind(ctx, db, e); {
+	o, failed := to.Bind(ctx, db, e)
+	switch {
 	case failed == nil:
 		box = o.Outbox
 	case r.cancel: // the source must open even if the target is down

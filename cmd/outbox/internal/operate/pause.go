@@ -72,7 +72,7 @@ limit stays until you remove it with outbox pace --off.` + controlHelp + scope.C
 					}
 				}
 				resumed, err := by.Resume(ctx, c.Scope)
-				a = (adjusted{note: "was not paused", resumed: &resumed})
+				a = adjusted{note: "was not paused", resumed: &resumed}
 				if resumed {
 					a.note, a.lifted = "resumed", true
 				}

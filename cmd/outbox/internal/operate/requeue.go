@@ -138,7 +138,8 @@ func tellRetries(ctx context.Context, p *cli.Process, o *database.Opened, f outb
 		return
 	}
 	f.States = []string{outbox.Retry}
-	switch n, _ := o.Requeueable(ctx, f, mostRetries+1); {
+	n, _ := o.Requeueable(ctx, f, mostRetries+1)
+	switch {
 	case n > mostRetries:
 		p.Tell("this leaves more than %s in state retry: add --state retry\n", cli.Messages(mostRetries))
 	case n > 0:

@@ -252,7 +252,9 @@ func conform(ctx context.Context, p *cli.Process, t database.Target, c conforman
 	} else {
 		_, err = fmt.Fprint(p.Stdout, summary(report))
 	}
-	switch n, err := report.Counts(), errors.Join(err, writeReports(c.reports, report)); {
+	n := report.Counts()
+	err = errors.Join(err, writeReports(c.reports, report))
+	switch {
 	case err != nil:
 		return err
 	case n[conformance.Failed] > 0:

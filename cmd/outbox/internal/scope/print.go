@@ -49,7 +49,7 @@ func (j Job) printShop(p *cli.Process, all []Outcome) error {
 	slices.SortStableFunc(all, worstFirst)
 	list := make([]outcomeJSON, len(all))
 	for i, o := range all {
-		list[i] = (outcomeJSON{Name: o.name, Engine: o.engine, State: o.State, Result: o.JSON})
+		list[i] = outcomeJSON{Name: o.name, Engine: o.engine, State: o.State, Result: o.JSON}
 		if o.Failed() {
 			list[i].Error = o.err.Error()
 		}
@@ -61,8 +61,11 @@ func (j Job) printShop(p *cli.Process, all []Outcome) error {
 			o := all[0]
 			r.Rows, r.Text = append([][]string{{"outbox", o.name}, {"state", o.State}}, o.Rows...), ""
 		}
-	} else if r.Rows, r.Text = j.merged(all); len(j.List) > 0 {
-		j.List = append([]string{"OUTBOX", "ENGINE"}, j.List...)
+	} else {
+		r.Rows, r.Text = j.merged(all)
+		if len(j.List) > 0 {
+			j.List = append([]string{"OUTBOX", "ENGINE"}, j.List...)
+		}
 	}
 	return errors.Join(j.print(p.Stdout, r, all), verdict(all, j.List != nil))
 }
@@ -135,7 +138,10 @@ func verdict(all []Outcome, causes bool) (finding error) {
 	for _, o := range all {
 		if !o.Failed() {
 			finding = cmp.Or(finding, o.err)
-		} else if failed++; causes && failed <= screenRows {
+			continue
+		}
+		failed++
+		if causes && failed <= screenRows {
 			fmt.Fprintf(&details, "\n  %s (%s): %s: %s", cli.Printable(o.name), cmp.Or(o.engine, "-"), o.State, cli.Printable(oneLine(o.err.Error())))
 		}
 	}

@@ -114,7 +114,8 @@ func (s *Scope) passesOver(o *database.Opened, j Job) bool {
 
 // once fails if the command has already opened the same outbox under another name.
 func (s *Scope) once(o *database.Opened) error {
-	if first, met := s.seen.LoadOrStore(o.Found.Identity, o.Name); met && o.Found.Identity != "" && first != o.Name {
+	first, met := s.seen.LoadOrStore(o.Found.Identity, o.Name)
+	if met && o.Found.Identity != "" && first != o.Name {
 		s.twins.Store(first, o.Name)
 		return sameOutbox(first)
 	}

@@ -105,7 +105,8 @@ func (h *host) run(ctx context.Context, choose func() (fleet, error)) (err error
 		}
 		defer h.site.close() //nolint:contextcheck // runs after ctx has ended
 	}
-	switch err := h.start(ctx, f); {
+	err = h.start(ctx, f)
+	switch {
 	case err == nil:
 	case errors.Is(context.Cause(ctx), errNotEmpty):
 		return fmt.Errorf("no answer from the database within %v: %w", h.Timeout, err)

@@ -217,7 +217,8 @@ func (c *checks) database(ctx context.Context) string {
 	// The result is cached, so a canceled probe must not affect it.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
 	defer cancel()
-	switch err := c.check(ctx); {
+	err := c.check(ctx)
+	switch {
 	case err == nil:
 		c.last = ""
 	case errors.Is(err, outbox.ErrNotReady):

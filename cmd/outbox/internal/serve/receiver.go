@@ -77,21 +77,25 @@ func (r *probedReceiver) unready(ctx context.Context) string {
 		return notStarted
 	case s.Failure != "":
 		return "the receiver fails: see the log"
-	case s.Full && !r.isPaused(ctx):
-		return "the backlog is at its limit: run a relay on this outbox, or raise max-backlog"
+	case s.Full:
+		paused := r.loadPaused(ctx)
+		if !paused {
+			return "the backlog is at its limit: run a relay on this outbox, or raise max-backlog"
+		}
 	}
 	return ""
 }
 
-// isPaused reports whether the whole outbox is paused. It asks the database as seldom as [checks] does.
-func (r *probedReceiver) isPaused(ctx context.Context) bool {
+// loadPaused reports whether the whole outbox is paused. It asks the database as seldom as [checks] does.
+func (r *probedReceiver) loadPaused(ctx context.Context) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !time.Now().Before(r.next) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
 		defer cancel()
 		controls, _ := r.outbox.Controls(ctx) // without an answer, the full backlog counts
-		r.paused, r.next = statusreport.Controls{List: controls}.PausedAll(), time.Now().Add(checkEvery)
+		r.paused = statusreport.Controls{List: controls}.PausedAll()
+		r.next = time.Now().Add(checkEvery)
 	}
 	return r.paused
 }

@@ -61,7 +61,10 @@ func (r *shopFleet) close() {
 	r.file.CloseUnused(nil)
 }
 
-func (r *shopFleet) wake(name string) bool { return r.shop.Wake(name) || name == "" }
+func (r *shopFleet) wake(name string) bool {
+	found := r.shop.Wake(name)
+	return found || name == ""
+}
 
 func (r *shopFleet) run(ctx context.Context) error {
 	began := time.Now()

@@ -123,8 +123,8 @@ func (s *single) page(_ context.Context, cfg ui.Config) (webPage, error) {
 func (s *single) run(ctx context.Context) (err error) {
 	events := relay.NewLog(s.o.Outbox, relay.LogConfig{Logger: s.logger, Keys: s.LogKeys})
 	if s.site == nil && s.traces != nil {
-		s.observer, err = telemetry.New(s.telemetry(s.Publish))
-		if err != nil { //nolint:contextcheck // metrics belong to no request
+		s.observer, err = telemetry.New(s.telemetry(s.Publish)) //nolint:contextcheck // metrics belong to no request
+		if err != nil {
 			return err
 		}
 	}

@@ -83,7 +83,8 @@ func (s *site) attach(ctx context.Context, f fleet, page webPage) error {
 		answer(w, f.unready(r.Context(), r.URL.Query().Get("outbox"))) //nolint:contextcheck // the check belongs to the request
 	})
 	mux.HandleFunc("POST /wake", func(w http.ResponseWriter, r *http.Request) {
-		if !f.wake(r.URL.Query().Get("outbox")) {
+		found := f.wake(r.URL.Query().Get("outbox"))
+		if !found {
 			http.Error(w, "no outbox has this name", http.StatusNotFound)
 			return
 		}

@@ -124,7 +124,10 @@ func (l *pageList) forPage(m scope.Member) ui.Member {
 	kept, _ := l.boxes.Load(m.Name)
 	if box, ok := kept.(*outbox.Outbox); ok && box.DB() == m.Server.DB && box.Tables().Schema == cfg.Schema && box.Tables().Prefix == cfg.Prefix {
 		one.Outbox = box
-	} else if one.Outbox, one.Err = outbox.New(m.Server.DB, m.Server.Engine.Dialect(), cfg); one.Err == nil {
+		return one
+	}
+	one.Outbox, one.Err = outbox.New(m.Server.DB, m.Server.Engine.Dialect(), cfg)
+	if one.Err == nil {
 		l.boxes.Store(m.Name, one.Outbox)
 	}
 	return one

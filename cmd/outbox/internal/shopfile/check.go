@@ -74,7 +74,8 @@ func checkOverlaps(list []*Served) error {
 			if a.DB != b.DB || !a.samePrefix(b) || a.publish == b.publish && a.file.Flags.Source == b.file.Flags.Source {
 				continue
 			}
-			switch schema, err := undecided(a, b, list); {
+			schema, err := undecided(a, b, list)
+			switch {
 			case err != nil:
 				return b.file.at("schema").errorf("%s and %s: %w", a.Name, b.Name, err)
 			case schema != "":

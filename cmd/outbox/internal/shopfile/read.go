@@ -50,7 +50,8 @@ func appendNew(errs []error, err error) []error {
 func (r *reader) parse(data []byte) (root *yaml.Node) {
 	for d := yaml.NewDecoder(bytes.NewReader(data)); ; {
 		var document yaml.Node
-		switch err := d.Decode(&document); {
+		err := d.Decode(&document)
+		switch {
 		case errors.Is(err, io.EOF):
 			if root == nil {
 				r.failf(1, "the file is empty: `outbox config example` prints one to start from")
@@ -220,7 +221,7 @@ func (s *setting) check(fs *flag.FlagSet) error {
 	}
 	if _, ok := f.Value.(interface{ IsBoolFlag() bool }); ok {
 		var yes bool
-		if yaml.Unmarshal([]byte(s.value), &yes) != nil {
+		if err := yaml.Unmarshal([]byte(s.value), &yes); err != nil {
 			return fmt.Errorf("%s: give true or false", s.key)
 		}
 		s.value = strconv.FormatBool(yes)

@@ -72,7 +72,8 @@ func (b *Broker) Mark(n int) {
 	if n == 0 {
 		return
 	}
-	if total := b.marked.Add(int64(n)); b.OnMark != nil {
+	total := b.marked.Add(int64(n))
+	if b.OnMark != nil {
 		b.OnMark(int(total))
 	}
 	select {

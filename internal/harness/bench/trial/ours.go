@@ -75,7 +75,8 @@ func (o Ours) Relay(ctx context.Context, b *Broker, stop <-chan struct{}) error 
 	if err != nil {
 		return err
 	}
-	if err := r.Run(ctx); ctx.Err() == nil {
+	err = r.Run(ctx)
+	if ctx.Err() == nil {
 		return err
 	}
 	return nil // another relay may finish while this one is starting

@@ -122,8 +122,11 @@ func (p *Pace) Run(ctx context.Context, n int) (sent int, rate float64, err erro
 				break
 			}
 			time.Sleep(due(i) - time.Since(began))
-			if err := p.Send(ctx, p.Next+i, p.Source.Message(p.Next+i)); err != nil || p.GiveUp && time.Since(began) > due(n)*5/4 {
+			if err := p.Send(ctx, p.Next+i, p.Source.Message(p.Next+i)); err != nil {
 				return err
+			}
+			if p.GiveUp && time.Since(began) > due(n)*5/4 {
+				return nil
 			}
 		}
 		return nil
