@@ -191,7 +191,7 @@ func (p *Operator) record(ctx context.Context, action, selection string, do func
 // Limits on retrying an action's final audit entry.
 const (
 	auditTries = 5
-	auditPause = 200 * time.Millisecond
+	auditDelay = 200 * time.Millisecond
 	auditTime  = 10 * time.Second
 )
 
@@ -207,7 +207,7 @@ func (p *Operator) end(ctx context.Context, auditor dialect.Auditor, entry diale
 		case try == auditTries || class != dialect.Conflict && class != dialect.Transient && class != dialect.OutcomeUnknown:
 			return p.o.wrap("audit", err)
 		}
-		if !backoff.Sleep(ctx, auditPause) {
+		if !backoff.Sleep(ctx, auditDelay) {
 			return p.o.wrap("audit", ctx.Err())
 		}
 	}

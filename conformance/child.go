@@ -176,13 +176,13 @@ func (c *childProcess) expire() (stop func()) {
 	return c.t.expire(c.t.box, c.name)
 }
 
-// pause freezes the process with SIGSTOP until proceed is called.
-func (c *childProcess) pause() {
+// freeze stops the process with SIGSTOP until proceed is called.
+func (c *childProcess) freeze() {
 	c.t.must(c.Pause(), "pause a child process")
 	c.stopExpiry = c.expire()
 }
 
-// proceed resumes a paused process.
+// proceed resumes a frozen process.
 func (c *childProcess) proceed() {
 	c.t.must(c.Resume(), "let a child process go on")
 	c.stopExpiry()

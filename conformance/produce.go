@@ -290,11 +290,11 @@ func (t *trial) keepProducing(keys, perTx int) (stop func() (committed, refused,
 			if disturbs(t.target.Dialect, err) {
 				t.disturb(err.Error())
 			}
-			pause := time.Millisecond
+			delay := time.Millisecond
 			if err != nil {
-				pause = 20 * time.Millisecond // the server is down
+				delay = 20 * time.Millisecond // the server is down
 			}
-			backoff.Sleep(running, pause)
+			backoff.Sleep(running, delay)
 		}
 	})
 	end := func() {

@@ -73,7 +73,7 @@ var purgeUnderLoad = Scenario{
 		r := t.start(func(c *relay.Config) { c.Retention, c.PurgeEvery = 100*time.Millisecond, time.Second })
 		// Keep producing until a purge removes some of the new messages. The limit on transactions leaves
 		// time for at least fifteen purges, and for more on a slow server.
-		const perTx, pause, most = 20, 5 * time.Millisecond, 3000
+		const perTx, delay, most = 20, 5 * time.Millisecond, 3000
 		waiting := len(t.wrote) - gone
 		var took []time.Duration
 		for len(eventsOf[relay.Purged](r)) < 2 || purged(r) <= waiting {
@@ -84,7 +84,7 @@ var purgeUnderLoad = Scenario{
 			began := time.Now()
 			t.enqueueAll(messages...)
 			took = append(took, time.Since(began))
-			t.pass(pause)
+			t.pass(delay)
 		}
 		during, enqueued := purged(r), len(t.wrote)-gone
 		t.awaitPublished()

@@ -23,10 +23,10 @@ var backToWork = Scenario{
 	lanes:   2, // fewer than the workers, so that one worker is always idle
 	run: func(t *trial) {
 		d, polls := counted(t.target.Dialect, "poll")
-		const pause = longTime // a relay that waits for its next poll fails the scenario
+		const interval = longTime // a relay that waits for its next poll fails the scenario
 		t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
 			// Use many small batches, and a turn so short that it ends after each batch.
-			c.Workers, c.Batch, c.Turn, c.PollMin, c.PollMax = 3, 10, time.Millisecond, pause, pause
+			c.Workers, c.Batch, c.Turn, c.PollMin, c.PollMax = 3, 10, time.Millisecond, interval, interval
 		}})
 		t.await("the relay to have found nothing", func() bool { return polls.Load() > 0 })
 		t.produce(load{messages: t.size(2000, 300), keys: 50, perTx: 100})

@@ -72,11 +72,11 @@ var pausedRelayIsFenced = Scenario{
 	lanes:   1,
 	run: func(t *trial) {
 		messages := t.enqueue("k", 5)
-		// A process paused in a heartbeat or a confirmation would block everyone on a single-writer engine.
-		paused := t.spawn(childWith{stopAt: atPublished, config: func(c *relay.Config) { c.Heartbeat = relay.NoHeartbeat }})
-		paused.awaitStop()
-		t.awaitConfirmed(paused.name)
-		paused.pause()
+		// A process frozen in a heartbeat or a confirmation would block everyone on a single-writer engine.
+		frozen := t.spawn(childWith{stopAt: atPublished, config: func(c *relay.Config) { c.Heartbeat = relay.NoHeartbeat }})
+		frozen.awaitStop()
+		t.awaitConfirmed(frozen.name)
+		frozen.freeze()
 		// Resume the old owner while the next owner is in the middle of its first publish.
 		middle := t.gate()
 		again := t.broker.when(anyMessage, after(middle, acceptIt))
@@ -84,13 +84,13 @@ var pausedRelayIsFenced = Scenario{
 		t.await("another relay to claim the lane of the paused one and publish", func() bool {
 			return len(eventsOf[relay.Claimed](next)) > 0 && again.seen() > 0
 		})
-		paused.proceed()
-		paused.resume()
-		t.await("the paused relay to settle, or to find its lease lost", func() bool { return paused.saw("LeaseLost")+paused.saw("Settled") > 0 })
+		frozen.proceed()
+		frozen.resume()
+		t.await("the paused relay to settle, or to find its lease lost", func() bool { return frozen.saw("LeaseLost")+frozen.saw("Settled") > 0 })
 		if s := t.stats(); s.Ready+s.Retry+s.Held != int64(len(messages)) {
 			t.error("the paused relay's settle took effect: %d of %d messages wait while their new owner publishes them", s.Ready+s.Retry+s.Held, len(messages))
 		}
-		if paused.saw("LeaseLost") == 0 {
+		if frozen.saw("LeaseLost") == 0 {
 			t.error("the paused relay was told that its settle took effect")
 		}
 		middle.open()

@@ -43,7 +43,7 @@ func (t *trial) claimedBefore(step int, name string, settlement func(rows []dial
 	messages := t.enqueue("k", 3)
 	began := time.Now()
 	old := t.claim(t.box, "old", time.Millisecond)
-	pause := max(10*time.Millisecond, time.Since(began)/4) // twenty pauses outlast a claim that is not blocked
+	interval := max(10*time.Millisecond, time.Since(began)/4) // twenty intervals outlast a claim that is not blocked
 	t.await("the lease to end", func() bool { return len(t.poll("new")) == 1 })
 	rows := t.ready()
 	if len(rows) != len(messages) {
@@ -71,7 +71,7 @@ func (t *trial) claimedBefore(step int, name string, settlement func(rows []dial
 			defer close(claimed)
 			claim.epoch, claim.ok, claim.err = other.Store().Claim(t.ctx, other.DB(), 0, "new", longTime)
 		}()
-		early = t.returns(claimed, 20, pause) // the claim may wait for the settle
+		early = t.returns(claimed, 20, interval) // the claim may wait for the settle
 		return nil
 	}}))
 	settled, err := t.store().Settle(t.ctx, db, old, time.Millisecond, settlement(rows))

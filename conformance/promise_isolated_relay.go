@@ -70,22 +70,22 @@ var poisonAhead = Scenario{
 		t.enqueueAll(t.mixed("poison", poison)...)
 		t.produce(load{messages: healthy, keys: 10, perTx: healthy, unkeyed: 5})
 		no := t.broker.when(ofTopic("poison"), refuse(errRefused))
-		const pause = 20 * time.Millisecond
+		const interval = 20 * time.Millisecond
 		d, polls := counted(t.target.Dialect, "poll")
 		r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
 			// The batch is smaller than the run of poison messages, and the delays outlast the
 			// test.
 			c.Batch, c.RetryMin, c.RetryMax = 20, distantRetry, distantRetry
-			c.PollMin, c.PollMax = pause, pause
+			c.PollMin, c.PollMax = interval, interval
 		}})
 		t.await("the messages behind the poison to be published", func() bool { return t.broker.count() == healthy })
 		t.await("the poison to be parked", func() bool { s := t.stats(); return s.Ready == 0 && s.Retry == poison })
 
-		// From now on the relay has nothing to do. It must pause between polls and try no message.
+		// From now on the relay has nothing to do. It must wait between polls and try no message.
 		began, before := time.Now(), polls.Load()
 		const more = 12
 		t.await("some more polls", func() bool { return polls.Load() >= before+more })
-		if took, least := time.Since(began), (more-2)*pause*3/4; took < least {
+		if took, least := time.Since(began), (more-2)*interval*3/4; took < least {
 			t.error("with nothing to do %d polls took %v, less than %v", more, took, least)
 		}
 		if n := no.seen(); n != poison {

@@ -14,21 +14,21 @@ var outageConsumesNoAttempts = Scenario{
 	Promise: "during a broker outage, messages keep their attempts and their order, and the relay pauses between " +
 		"probes; afterwards everything is delivered",
 	run: func(t *trial) {
-		const messages, probes, mostPause = 200, 30, 80 * time.Millisecond
+		const messages, probes, breakerMax = 200, 30, 80 * time.Millisecond
 		away := t.broker.when(anyMessage, refuse(relay.Unavailable(errAway)))
 		began := time.Now()
-		relays := t.startMany(2, func(c *relay.Config) { c.MaxAttempts, c.BreakerMax, c.Batch = 2, mostPause, 2*messages })
+		relays := t.startMany(2, func(c *relay.Config) { c.MaxAttempts, c.BreakerMax, c.Batch = 2, breakerMax, 2*messages })
 		t.produce(load{messages: messages, keys: 20, unkeyed: 5})
 		opened := func() int { return len(eventsOf[relay.BreakerOpened](relays...)) }
 		t.await("the relays to probe again and again", func() bool { return opened() >= probes })
-		// After each pause, a relay probes with one retry. It also tries each message when it is new, when
+		// After each backoff, a relay probes with one retry. It also tries each message when it is new, when
 		// the relay meets the outage, and each time the outage's duration quadruples.
 		tries, probed, took := away.seen(), opened(), time.Since(began)
-		if most := 2 * (5 + int(took/(mostPause*3/4))); probed > most {
+		if most := 2 * (5 + int(took/(breakerMax*3/4))); probed > most {
 			t.error("during the outage two relays made %d probes in %v, more than %d", probed, took, most)
 		}
 		rounds := 2
-		for d := 20 * mostPause; d < took; d *= 4 {
+		for d := 20 * breakerMax; d < took; d *= 4 {
 			rounds++
 		}
 		if most := 2*rounds*messages + probed; tries > most {

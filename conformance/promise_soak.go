@@ -80,7 +80,7 @@ var everythingAtOnce = Scenario{
 			e.happen()
 			s.faults[e.name]++
 			t.progress("%v of %v: %d published, %d faults", time.Since(began).Round(time.Second), length, t.broker.count(), s.count())
-			s.pause(50*time.Millisecond, 600*time.Millisecond)
+			s.sleep(50*time.Millisecond, 600*time.Millisecond)
 		}
 		producers.Wait()
 
@@ -172,8 +172,8 @@ func tightLimits(c *relay.Config) {
 	c.MaxAttempts, c.Lease, c.PublishTimeout, c.Grace = 3, leaseTime, 5*time.Second, 2*time.Second
 }
 
-// pause waits for a random time.
-func (s *soak) pause(least, most time.Duration) {
+// sleep waits for a random time.
+func (s *soak) sleep(least, most time.Duration) {
 	backoff.Sleep(s.ctx, least+time.Duration(s.rand.Int64N(int64(most-least))))
 }
 
@@ -206,14 +206,14 @@ func (s *soak) events() []event {
 			event{"connections cut", func() { s.proxy.Cut() }},
 			event{"connection cut in the middle", func() {
 				s.proxy.CutAt(1+s.rand.IntN(8), s.rand.IntN(2) == 0)
-				s.pause(50*time.Millisecond, 300*time.Millisecond)
+				s.sleep(50*time.Millisecond, 300*time.Millisecond)
 				s.proxy.CutAt(0, false) // a pending cut could hit the start of the next relay
 			}},
 			event{"connections half closed", s.proxy.HalfClose},
-			event{"network silent", func() { s.proxy.Silence(true); s.pause(100*time.Millisecond, 2*leaseTime); s.proxy.Silence(false) }},
+			event{"network silent", func() { s.proxy.Silence(true); s.sleep(100*time.Millisecond, 2*leaseTime); s.proxy.Silence(false) }},
 			event{"network slow", func() {
 				s.proxy.Delay(20 * time.Millisecond)
-				s.pause(200*time.Millisecond, time.Second)
+				s.sleep(200*time.Millisecond, time.Second)
 				s.proxy.Delay(0)
 			}},
 		)
@@ -248,14 +248,14 @@ func (s *soak) killChild() {
 // pauseChild stops a process for a time that may be longer than its lease.
 func (s *soak) pauseChild() {
 	c := s.children[s.rand.IntN(len(s.children))]
-	c.pause()
-	s.pause(50*time.Millisecond, 5*leaseTime/2)
+	c.freeze()
+	s.sleep(50*time.Millisecond, 5*leaseTime/2)
 	c.proceed()
 }
 
 func (s *soak) brokerOutage() {
 	s.outage.Store(true)
-	s.pause(100*time.Millisecond, 3*leaseTime/2)
+	s.sleep(100*time.Millisecond, 3*leaseTime/2)
 	s.outage.Store(false)
 }
 
@@ -382,7 +382,7 @@ func (s *soak) producer(ctx context.Context, number int, db *sql.DB, dice *rand.
 		fates := s.transaction(ctx, box, dice, messages)
 		s.fates[fates].Add(1)
 		s.record(fates, messages...)
-		pause := time.Duration(1+dice.IntN(20)) * time.Millisecond
+		delay := time.Duration(1+dice.IntN(20)) * time.Millisecond
 		switch fates {
 		case committed:
 			s.box.Wake() //nolint:contextcheck // the signal outlives the call
@@ -391,10 +391,10 @@ func (s *soak) producer(ctx context.Context, number int, db *sql.DB, dice *rand.
 			for _, k := range used {
 				generation[k]++
 			}
-			pause = 50 * time.Millisecond
+			delay = 50 * time.Millisecond
 		case rolledBack, withdrawn:
 		}
-		backoff.Sleep(ctx, pause)
+		backoff.Sleep(ctx, delay)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 // wait continues until the scenario's deadline, which makes the scenario inconclusive.
 
 const (
-	// poll is the shortest pause in await. The pause is longer after a slow condition.
+	// poll is the shortest delay in await. The delay is longer after a slow condition.
 	poll = 5 * time.Millisecond
 	// controls is how many control writes must commit before a wait fails.
 	controls = 10
@@ -77,7 +77,7 @@ func disturbs(d dialect.Dialect, err error) bool {
 }
 
 // disturb records a connection error of a background relay or producer. With the suite's long leases
-// and pauses, a relay may not recover from one in time. So from then on only the method breach can
+// and delays, a relay may not recover from one in time. So from then on only the method breach can
 // fail the scenario; other failures make it inconclusive.
 func (t *trial) disturb(why string) {
 	if !t.stopsServer {
@@ -102,7 +102,7 @@ func (t *trial) await(what string, cond func() bool) {
 		written int
 	)
 	for asked := began; !cond(); asked = time.Now() {
-		pause := min(poll+10*time.Since(asked), 10*poll)
+		delay := min(poll+10*time.Since(asked), 10*poll)
 		switch now := t.steps(); {
 		case now != steps:
 			steps, next, written = now, time.Now().Add(t.target.Patience), 0
@@ -120,17 +120,17 @@ func (t *trial) await(what string, cond func() bool) {
 				written = 0
 				t.do("waited for %s, and the server took no other write (%v)", what, err)
 			}
-			next = time.Now().Add(controlPause)
+			next = time.Now().Add(controlDelay)
 		}
-		if !backoff.Sleep(t.ctx, pause) {
+		if !backoff.Sleep(t.ctx, delay) {
 			runtime.Goexit()
 		}
 	}
 	t.do("went on after it had waited for %s", what)
 }
 
-// controlPause is the pause after each control write. It gives relays time to catch up after a stall.
-var controlPause = time.Second
+// controlDelay is the delay after each control write. It gives relays time to catch up after a stall.
+var controlDelay = time.Second
 
 // awaitCall runs call in its own goroutine and waits for it, as await does. If call ends the
 // scenario, so does awaitCall.
@@ -202,15 +202,15 @@ func (t *trial) dropControlTable() {
 	t.dropTable(db, t.controlTable, new(dropRetries))
 }
 
-// returns reports whether done is closed within the given number of pauses, to guess whether a call is
-// waiting for a lock. It pings the server after each pause, so a stalled server uses up only one pause.
+// returns reports whether done is closed within the given number of delays, to guess whether a call is
+// waiting for a lock. It pings the server after each delay, so a stalled server uses up only one delay.
 // It may still return false for a call that is not blocked, so a false result must not fail a scenario.
-func (t *trial) returns(done <-chan struct{}, pauses int, pause time.Duration) bool {
-	for range pauses {
+func (t *trial) returns(done <-chan struct{}, delays int, delay time.Duration) bool {
+	for range delays {
 		select {
 		case <-done:
 			return true
-		case <-time.After(pause):
+		case <-time.After(delay):
 			_ = t.db.PingContext(t.ctx) // the ping only waits for the server; its result is irrelevant
 		}
 	}

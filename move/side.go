@@ -112,10 +112,10 @@ func newSide(role string, box *outbox.Outbox, cfg Config) (*side, error) {
 const answerTime = 5 * time.Minute
 
 // do runs an operation, and retries it after a lock conflict or a statement timeout, which a lock can also cause.
-// It pauses between tries, so that sessions that queued behind the operation can proceed.
+// It waits between tries, so that sessions that queued behind the operation can proceed.
 func (s *side) do(ctx context.Context, op func(context.Context) error) error {
 	began := time.Now()
-	for pause := 10 * time.Millisecond; ctx.Err() == nil; pause = min(4*pause, time.Second) {
+	for delay := 10 * time.Millisecond; ctx.Err() == nil; delay = min(4*delay, time.Second) {
 		call, cancel := context.WithTimeout(ctx, s.cfg.Wait+answerTime)
 		err := op(call)
 		silent := call.Err() != nil && ctx.Err() == nil
@@ -134,7 +134,7 @@ func (s *side) do(ctx context.Context, op func(context.Context) error) error {
 		case time.Since(began) >= s.cfg.Wait:
 			return fmt.Errorf("%s: a transaction or a backup has held a table for %v: end it, or wait longer: %w", s.role, s.cfg.Wait, err)
 		}
-		backoff.Sleep(ctx, pause)
+		backoff.Sleep(ctx, delay)
 	}
 	return ctx.Err()
 }

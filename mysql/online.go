@@ -19,8 +19,8 @@ import (
 const (
 	// markedRows is how many parked rows one transaction of step 5 locks.
 	markedRows = 1000
-	// tablePause is the pause before a statement is retried. It lets the sessions that queued behind it run.
-	tablePause = 200 * time.Millisecond
+	// tableDelay is the delay before a statement is retried. It lets the sessions that queued behind it run.
+	tableDelay = 200 * time.Millisecond
 )
 
 // awaitChecks waits long enough for a program that has just started to finish its Check.
@@ -55,7 +55,7 @@ func execPatiently(ctx context.Context, tx *sql.Tx, statements ...string) error 
 	for _, statement := range statements {
 		err := sqlstore.Exec(ctx, tx, statement)
 		for attempt := 1; attempt < tableWait && hasNumber(err, 1205, 1213); attempt++ { // ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK
-			if !backoff.Sleep(ctx, tablePause) {
+			if !backoff.Sleep(ctx, tableDelay) {
 				return ctx.Err()
 			}
 			err = sqlstore.Exec(ctx, tx, statement)

@@ -118,7 +118,7 @@ func (s *store) apply(ctx context.Context, db dialect.DB, version int) (bool, er
 // Migrate retries a statement on a busy table (ORA-00054) for about a minute.
 const (
 	migrateTries = 600
-	migratePause = 100 * time.Millisecond
+	migrateDelay = 100 * time.Millisecond
 )
 
 // make runs a DDL statement and retries it while the table is busy. An object that already exists counts as success.
@@ -131,7 +131,7 @@ func (s *store) make(ctx context.Context, db dialect.DB, statement string) error
 		case engine{}.Classify(err) != dialect.Conflict || try == migrateTries:
 			return err
 		}
-		if !backoff.Sleep(ctx, migratePause) {
+		if !backoff.Sleep(ctx, migrateDelay) {
 			return err
 		}
 	}

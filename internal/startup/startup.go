@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	shortestPause = 100 * time.Millisecond
-	longestPause  = 5 * time.Second
+	shortestDelay = 100 * time.Millisecond
+	longestDelay  = 5 * time.Second
 	// longestTry ends a try whose connection has gone silent.
 	longestTry = time.Minute
 )
@@ -42,7 +42,7 @@ func Try(ctx context.Context, wait bool, d dialect.Dialect, try func(context.Con
 		}
 		last = err
 		failed(err)
-		if !backoff.Sleep(ctx, backoff.Shared.Pause(n, shortestPause, longestPause)) {
+		if !backoff.Sleep(ctx, backoff.Shared.Pause(n, shortestDelay, longestDelay)) {
 			return err
 		}
 	}

@@ -26,7 +26,7 @@ type Config struct {
 	// Every is how often the tail measures its lag and reports its position, so that the server can remove old log. A
 	// stream that is silent for three times as long is closed. At least 10ms. Default: 10s.
 	Every time.Duration
-	// RetryMin and RetryMax bound the pause before a stream restarts. The pause doubles,
+	// RetryMin and RetryMax bound the delay before a stream restarts. The delay doubles,
 	// with jitter. Defaults: 250ms, 30s.
 	RetryMin, RetryMax time.Duration
 	// Observe, if set, receives events. It must not block.
@@ -123,9 +123,9 @@ func (t *Tail) Run(ctx context.Context) {
 		if time.Since(began) > t.cfg.RetryMax {
 			n = 1
 		}
-		pause := backoff.Shared.Jitter(backoff.Ceiling(n, t.cfg.RetryMin, t.cfg.RetryMax))
-		t.cfg.Observe(Lost{Err: err, Wait: pause})
-		if !backoff.Sleep(ctx, pause) {
+		delay := backoff.Shared.Jitter(backoff.Ceiling(n, t.cfg.RetryMin, t.cfg.RetryMax))
+		t.cfg.Observe(Lost{Err: err, Wait: delay})
+		if !backoff.Sleep(ctx, delay) {
 			return
 		}
 	}

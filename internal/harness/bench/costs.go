@@ -176,7 +176,7 @@ func idleCPU(ctx context.Context, r *run) error {
 		})
 		return figures, err
 	}
-	got, err := r.rounds(ctx, 1, fmt.Sprintf("over %v", r.scale.idle), r.side("relay", fleet{}, idle), r.side("loop", loops{pause: loopPause}, idle))
+	got, err := r.rounds(ctx, 1, fmt.Sprintf("over %v", r.scale.idle), r.side("relay", fleet{}, idle), r.side("loop", loops{interval: loopInterval}, idle))
 	if err != nil {
 		return err
 	}

@@ -96,13 +96,13 @@ type loops struct {
 	count    int // default: 1
 	batch    int // default: 1000
 	delete   bool
-	pause    time.Duration // default: 1 ms, as suits a drain
+	interval time.Duration // default: 1 ms, as suits a drain
 	delay    time.Duration
 	business string
 }
 
-// loopPause is how long the loop sleeps under light traffic.
-const loopPause = 100 * time.Millisecond
+// loopInterval is how long the loop sleeps under light traffic.
+const loopInterval = 100 * time.Millisecond
 
 func (l loops) open(ctx context.Context, r *run) (*rig, error) {
 	db, err := r.pool(ctx, 1)
@@ -116,7 +116,7 @@ func (l loops) open(ctx context.Context, r *run) (*rig, error) {
 	on := func(db *sql.DB) *trial.Loop {
 		return &trial.Loop{
 			Dialect: r.target.Dialect, Base: r.base, Tables: t, Begin: trial.PoolOf(db.BeginTx), Business: l.business,
-			Batch: cmp.Or(l.batch, 1000), Delete: l.delete, Pause: cmp.Or(l.pause, time.Millisecond), Delay: l.delay,
+			Batch: cmp.Or(l.batch, 1000), Delete: l.delete, Pause: cmp.Or(l.interval, time.Millisecond), Delay: l.delay,
 		}
 	}
 	g := r.newRig(on(r.db), []string{t.Loop, t.Business})

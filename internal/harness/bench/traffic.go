@@ -40,7 +40,7 @@ func latency(ctx context.Context, r *run) error {
 		got, err := r.rounds(ctx, r.opts.Rounds, what,
 			r.side("wake-up", fleet{business: business, woken: true, shared: true}, r.paced(rate)),
 			r.side("polling", fleet{business: business}, r.paced(rate)),
-			r.side("loop", loops{business: business, batch: trial.SteadyBatch, pause: loopPause}, r.paced(rate)))
+			r.side("loop", loops{business: business, batch: trial.SteadyBatch, interval: loopInterval}, r.paced(rate)))
 		if err != nil {
 			return err
 		}
@@ -88,7 +88,7 @@ func steady(ctx context.Context, r *run) error {
 		return err
 	}
 	// A short trial shows whether the server reports any cost.
-	loop := loops{business: business, batch: trial.SteadyBatch, pause: trial.SteadyPause}
+	loop := loops{business: business, batch: trial.SteadyBatch, interval: trial.SteadyPause}
 	first, err := r.side("", loop, r.steadily(r.scale.steady[0], 0)).Sample(ctx)
 	if err != nil || !slices.ContainsFunc(first[:3], func(cost float64) bool { return !math.IsNaN(cost) }) {
 		return err
