@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
@@ -58,7 +59,7 @@ func (o *Outbox) Problems(in dialect.Inspection) []string {
 		}
 		problems = append(problems, fmt.Sprintf("the tables with prefix %q do not exist%s: run `outbox migrate`, call Migrate, or check schema and prefix", o.tables.Prefix, where))
 	case in.Version < needed:
-		problems = append(problems, fmt.Sprintf("the schema is version %d and this program needs %d: run `outbox migrate` or call Migrate", in.Version, needed))
+		problems = append(problems, fmt.Sprintf("the schema is version %d and this program needs %d: %s", in.Version, needed, diagnose.Migrate))
 	case cmp.Or(in.Serves, in.Version) > newest:
 		problems = append(problems, fmt.Sprintf("the schema is version %d and this program knows %d: upgrade the program", in.Version, newest))
 	}
@@ -73,7 +74,7 @@ func (o *Outbox) Problems(in dialect.Inspection) []string {
 func (o *Outbox) Warnings(in dialect.Inspection) []string {
 	warnings := slices.Clone(in.Warnings)
 	if needed, newest := o.versions(); needed <= in.Version && in.Version < newest {
-		warnings = append(warnings, fmt.Sprintf("the schema is version %d and works, but version %d is available: run `outbox migrate` or call Migrate", in.Version, newest))
+		warnings = append(warnings, fmt.Sprintf("the schema is version %d and works, but version %d is available: %s", in.Version, newest, diagnose.Migrate))
 	}
 	return shell.AddressAll(warnings, shell.Selector(o.tables))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/text"
@@ -63,7 +64,7 @@ func (f Filter) forWaiting(allowReady bool) (selection.Filter, error) {
 		if s == Ready && !allowReady {
 			return d, &InvalidError{Field: "state", Reason: `"ready" is only for discard: use scheduled, retry, shelved, held or dead`}
 		}
-		if !slices.Contains([]string{Ready, Scheduled, Retry, Shelved, Held, Dead}, s) {
+		if !slices.Contains(control.WaitingStates(), s) {
 			return d, &InvalidError{Field: "state", Reason: fmt.Sprintf("%q is unknown: use scheduled, retry, shelved, held or dead; a discard also takes ready", text.Clip(s, longestShown))}
 		}
 	}

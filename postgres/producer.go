@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -77,7 +78,7 @@ func (s *store) insertError(err error) error {
 	case prefix + "_id", prefix + "_parked_scheduled_id":
 		return err
 	case prefix + "_pkey", prefix + "_parked_pkey":
-		return fmt.Errorf("%w: %w: the table's counter is behind the numbers in use: run `outbox migrate` or call Migrate", err, errOtherKey)
+		return fmt.Errorf("%w: %w: the table's counter is behind the numbers in use: %s", err, errOtherKey, diagnose.Migrate)
 	}
 	return fmt.Errorf("%w: %w: check the indexes and triggers added to the outbox's tables", err, errOtherKey)
 }

@@ -48,10 +48,7 @@ type rank [2]int64
 
 func (r rank) compare(other rank) int { return slices.Compare(r[:], other[:]) }
 
-var states = []string{
-	dialect.Ready, dialect.Scheduled, dialect.Retry, dialect.Shelved, dialect.Held, dialect.Dead,
-	dialect.Published, dialect.Discarded, dialect.Expired,
-}
+var states = append(control.WaitingStates(), dialect.Published, dialect.Discarded, dialect.Expired)
 
 // errEnough ends a listing early.
 var errEnough = errors.New("enough rows")

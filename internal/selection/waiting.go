@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
 )
 
 // ForRequeue selects up to limit parked messages (0 means all) that a requeue would change.
@@ -25,7 +26,7 @@ func (s *Source) ForDiscard(ctx context.Context, f Filter, limit int) (*Set, err
 		for i := range rows {
 			parked[rows[i].ID] = true
 		}
-		f.States = []string{dialect.Ready, dialect.Scheduled, dialect.Retry, dialect.Shelved, dialect.Held, dialect.Dead}
+		f.States = control.WaitingStates()
 	}
 	order := newestFirst
 	if !s.Full() && !slices.Contains(f.States, dialect.Held) {

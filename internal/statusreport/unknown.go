@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/control"
 )
 
 // Doubts returns warnings about a scope that may be misspelled: no ready, parked or recently done message has
@@ -29,7 +30,7 @@ func isUnknown(ctx context.Context, o *outbox.Outbox, s outbox.Scope) bool {
 		return o.Replayable(ctx, outbox.Filter{Topic: s.Topic, Type: s.Type, States: []string{outbox.Published, outbox.Discarded}, Since: within}, 1)
 	}
 	return findsNone(ctx, glance, func(ctx context.Context) (int, error) {
-		waiting := outbox.Filter{Topic: s.Topic, Type: s.Type, States: []string{outbox.Ready, outbox.Scheduled, outbox.Retry, outbox.Shelved, outbox.Held, outbox.Dead}}
+		waiting := outbox.Filter{Topic: s.Topic, Type: s.Type, States: control.WaitingStates()}
 		if n, err := o.Discardable(ctx, waiting, 1); n > 0 || err != nil {
 			return n, err
 		}

@@ -23,9 +23,7 @@ import (
 // a repeat, garbage, a revision, a passing error and a loss. A relay and an operator must see its report.
 func (f *Fixture) checkConsumer(as As) {
 	open := func(roles ...conformance.Role) *outbox.Outbox {
-		box, err := outbox.New(f.Role(as, roles...).DB, f.Engine.Dialect, outbox.Config{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix, Lanes: f.Tables.Lanes})
-		f.OK(err)
-		return box
+		return f.Box(f.Role(as, roles...).DB)
 	}
 	event := func(id, more string) receive.Delivery {
 		return receive.Delivery{ID: id, Topic: "t", Body: fmt.Appendf(nil, `{"specversion":"1.0","source":"/s","id":%q,"type":"y","partitionkey":"k","data":1%s}`, id, more)}

@@ -70,7 +70,8 @@ func testReports(f *Fixture) {
 	f.HasClass(err, dialect.Missing)
 }
 
-// recordAll records the ids as a receiver does, and returns those that were new.
+// recordAll records the ids, and returns those that were new. Unlike [sqlstore.RecordAll], it gives
+// even a single id to a Recorder, which may get one as the last part of a long list.
 func (f *Fixture) recordAll(tx *sql.Tx, consumer string, ids ...string) (fresh []string, err error) {
 	var isNew []bool
 	if recorder, ok := f.Store.(optional.Recorder); ok {
