@@ -35,8 +35,13 @@ func ReadControls(ctx context.Context, o *outbox.Outbox, s outbox.Stats, waits W
 	if err != nil {
 		return c, err
 	}
-	served := isServed(ctx, o, c.Unaware)
-	c.Stranded = s.Shelved > 0 && (!served || !control.HasRelay(ctx, o.Store(), o.DB())) && c.leavesShelved(ctx, o)
+	relays, err := o.Relays(ctx)
+	served := err != nil || isServed(ctx, o, relays, c.Unaware) // in doubt, assume that a relay runs
+	if s.Shelved > 0 {
+		// A lane counts as served for a while after its relay has left.
+		running := served && (len(relays) > 0 || control.HasRelay(ctx, o.Store(), o.DB()))
+		c.Stranded = !running && c.leavesShelved(ctx, o)
+	}
 	c.explainIn(ctx, o, s, waits, served)
 	return c, nil
 }

@@ -148,10 +148,9 @@ func Covers(outer, inner outbox.Scope) bool {
 }
 
 // isServed reports whether a relay runs that is not unaware. It reports true if it cannot tell.
-func isServed(ctx context.Context, o *outbox.Outbox, unaware []string) bool {
-	relays, err := o.Relays(ctx)
+func isServed(ctx context.Context, o *outbox.Outbox, relays []outbox.RelayState, unaware []string) bool {
 	viewer, ok := dialect.As[dialect.Viewer](o.Store())
-	if err != nil || !ok || slices.ContainsFunc(relays, func(r outbox.RelayState) bool { return !slices.Contains(unaware, r.Owner) }) {
+	if !ok || slices.ContainsFunc(relays, func(r outbox.RelayState) bool { return !slices.Contains(unaware, r.Owner) }) {
 		return true
 	}
 	lanes, err := viewer.ViewLanes(ctx, o.DB()) // a relay need not send heartbeats
