@@ -69,24 +69,24 @@ func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, id
 
 // Forget implements [optional.Forgetter]. Records are missing after a deadlock that the caller has ignored.
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (missing bool, err error) {
-	result, err := s.deleteIDs(ctx, tx, consumer, ids)
+	deleted, err := s.deleteIDs(ctx, tx, consumer, ids)
 	if err != nil {
 		return false, err
 	}
-	n, err := result.RowsAffected()
-	return n == 0, err
+	return !deleted, nil
 }
 
-// deleteIDs deletes records. Most handlers delete one flag, which is much cheaper without a list.
-func (s *store) deleteIDs(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (sql.Result, error) {
+// deleteIDs deletes records, and reports whether it found any. Most handlers delete one flag,
+// which is much cheaper without a list.
+func (s *store) deleteIDs(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
 	if len(ids) == 1 {
-		return tx.ExecContext(ctx, s.sql.forgetOne, []byte(consumer), []byte(ids[0]))
+		return changes(ctx, tx, s.sql.forgetOne, []byte(consumer), []byte(ids[0]))
 	}
 	list := make([][2]string, len(ids))
 	for i, id := range ids {
 		list[i] = [2]string{sqlstore.Hex(consumer), sqlstore.Hex(id)}
 	}
-	return tx.ExecContext(ctx, s.sql.purgeInbox, sqlstore.JSON(list))
+	return changeList(ctx, tx, s.sql.purgeInbox, list)
 }
 
 // CommitsEarly implements [optional.EarlyCommitter].

@@ -51,14 +51,22 @@ func changes(ctx context.Context, e executor, statement string, args ...any) (bo
 // execList runs a statement whose first argument is a list. It splits a long list, keeps
 // its order, and skips an empty one.
 func execList[T any](ctx context.Context, tx *sql.Tx, statement string, list []T, args ...any) error {
+	_, err := changeList(ctx, tx, statement, list, args...)
+	return err
+}
+
+// changeList is like execList, and reports whether it changed a row.
+func changeList[T any](ctx context.Context, e executor, statement string, list []T, args ...any) (bool, error) {
 	if len(list) == 0 {
-		return nil
+		return false, nil
 	}
 	if text := sqlstore.JSON(list); len(text) <= listBytes || len(list) == 1 {
-		return sqlstore.Exec(ctx, tx, statement, append([]any{text}, args...)...)
+		return changes(ctx, e, statement, append([]any{text}, args...)...)
 	}
-	if err := execList(ctx, tx, statement, list[:len(list)/2], args...); err != nil {
-		return err
+	first, err := changeList(ctx, e, statement, list[:len(list)/2], args...)
+	if err != nil {
+		return false, err
 	}
-	return execList(ctx, tx, statement, list[len(list)/2:], args...)
+	second, err := changeList(ctx, e, statement, list[len(list)/2:], args...)
+	return first || second, err
 }
