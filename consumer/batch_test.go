@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/publish/router"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -178,4 +179,42 @@ func (f *fixture) keysOfOneLane(n int) (keys []string) {
 		}
 	}
 	return keys
+}
+
+func TestBatchOverSeveralRoutes(t *testing.T) {
+	f := newFixture(t, consumer.Config{})
+	var messages []outbox.Message
+	for _, key := range []string{"good", "bad"} {
+		some := typed(exported.Type, steps(key, 1, 2, 3, 4, 5, 6))
+		some[2].Topic = "other"
+		some[3].Topic = "other"
+		messages = append(messages, some...)
+	}
+	sizes := f.batches(consumer.Settings{}, func(_ context.Context, m relay.Message) error {
+		if m.Key == "bad" && m.Revision == 4 {
+			return consumer.Permanent(errors.New("for good"))
+		}
+		return nil
+	})
+	routed, err := router.New(
+		router.Route{Name: "first", Pattern: stepped.Topic, Publisher: f.Consumer},
+		router.Route{Name: "second", Pattern: "other", Publisher: f.Consumer},
+	)
+	f.must(err)
+	f.receive(messages...)
+	r, err := relay.New(f.Outbox(), routed, relay.Config{UntilEmpty: true})
+	f.must(err)
+	f.must(r.Run(t.Context()))
+
+	f.want("good", "1 2 3 4 5 6")
+	f.want("bad", "1 2 3")
+	if dead := f.awaitParked(outbox.Dead); dead.Revision != 4 || dead.Attempts != 1 {
+		t.Errorf("step %d is dead after %d attempts, want step 4 after 1", dead.Revision, dead.Attempts)
+	}
+	if held := f.awaitParked(outbox.Held); held.Attempts != 0 {
+		t.Errorf("step %d has spent %d attempts behind it", held.Revision, held.Attempts)
+	}
+	if slices.Max(*sizes) < 2 {
+		t.Errorf("the batches had the sizes %v, want one above 1", *sizes)
+	}
 }
