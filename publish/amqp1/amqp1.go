@@ -101,7 +101,8 @@ type server struct {
 // A URL's user replaces options.SASLType. Without either, the login is anonymous. Each new connection calls
 // options.SASLType, so that function may read a password that changes. The default of options.IdleTimeout is 30s.
 func Connect(servers string, cfg Config, options amqp.ConnOptions) (_ *Publisher, err error) {
-	if cfg.Source, err = event.Source(cfg.Source); err != nil {
+	cfg.Source, err = event.Source(cfg.Source)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if cfg.Prefix != "" && cfg.Address != nil {
@@ -135,7 +136,7 @@ func Connect(servers string, cfg Config, options amqp.ConnOptions) (_ *Publisher
 // parseServer reads a server's URL. Its error does not show the URL, which may hold a password.
 func parseServer(text string) (server, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "amqp" && u.Scheme != "amqps" || u.Hostname() == "" || strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment != "" {
+	if err != nil || !namesOnlyServer(u) {
 		return server{}, errors.New("its URL cannot be used: give a host, and a number as its port")
 	}
 	s := server{host: u.Hostname(), port: u.Port(), secure: u.Scheme == "amqps"}
@@ -160,4 +161,11 @@ func (p *Publisher) Close() error {
 	p.mu.Unlock()
 	p.open.Wait()
 	return nil
+}
+
+// namesOnlyServer reports whether u is an AMQP URL with a host and nothing after it.
+func namesOnlyServer(u *url.URL) bool {
+	isAMQP := u.Scheme == "amqp" || u.Scheme == "amqps"
+	rest := strings.Trim(u.Path, "/") + u.RawQuery + u.Fragment
+	return isAMQP && u.Hostname() != "" && rest == ""
 }

@@ -68,7 +68,8 @@ func (p *Publisher) acquire() *connection {
 func (p *Publisher) release(c *connection) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c.users--; c.users == 0 {
+	c.users--
+	if c.users == 0 {
 		c.end(waves.ErrClosed)
 		p.conns = slices.DeleteFunc(p.conns, func(other *connection) bool { return other == c })
 	}
@@ -92,7 +93,8 @@ func (p *Publisher) keep(c *connection) error {
 		n := first + uint32(len(errs)) //nolint:gosec // the servers are few
 		c.server = p.servers[int(n)%len(p.servers)]
 		var err error
-		if c.client, socket, err = p.dial(c.life, c.server); err != nil {
+		c.client, socket, err = p.dial(c.life, c.server)
+		if err != nil {
 			errs = append(errs, fmt.Errorf("connect to %s: %w", c.server, err))
 			p.first.CompareAndSwap(n, n+1)
 		}
@@ -203,7 +205,7 @@ func (c *connection) ping() <-chan struct{} {
 
 // doubt ends c unless the server answers a ping. A silent address alone is no reason to disturb the others.
 func (c *connection) doubt() {
-	if c.await(c.life) != nil {
+	if err := c.await(c.life); err != nil {
 		return
 	}
 	select {

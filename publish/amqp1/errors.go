@@ -100,7 +100,9 @@ func (c *call) explain(l *link, i int, err error) error {
 	failed := &failure{m.Topic, l.address, err}
 	advise := func(remedy string) error { return fmt.Errorf("%w: %s", failed, remedy) }
 	_, lost := errors.AsType[*amqp.ConnError](err)
-	switch cond, rejected := condition(err), errors.Is(err, errRejected); {
+	cond := condition(err)
+	rejected := errors.Is(err, errRejected)
+	switch {
 	case lost: // whatever its condition, it is not about this address
 		return relay.Unavailable(failed)
 	case errors.Is(err, errReleased):

@@ -59,7 +59,7 @@ func (p *Publisher) run(l *link) {
 		p.mu.Unlock()
 		p.release(l.conn)
 	}()
-	if l.conn.await(l.life) != nil {
+	if err := l.conn.await(l.life); err != nil {
 		return
 	}
 	session, err := l.conn.newSession()
@@ -89,7 +89,8 @@ func (p *Publisher) serve(l *link, session *amqp.Session) error {
 		case <-l.life.Done():
 			return nil
 		case <-idle.C:
-			if !l.used.Swap(false) {
+			used := l.used.Swap(false)
+			if !used {
 				return errIdle
 			}
 		case <-claim.due:
@@ -111,7 +112,8 @@ func (p *Publisher) attach(l *link, session *amqp.Session) (err error) {
 			options.TargetCapabilities = []string{"topic"}
 		}
 	}
-	if l.sender, err = session.NewSender(ctx, l.address, &options); err == nil {
+	l.sender, err = session.NewSender(ctx, l.address, &options)
+	if err == nil {
 		close(l.ready)
 	}
 	return err

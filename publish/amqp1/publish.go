@@ -28,7 +28,8 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 	c := p.newCall(messages)
 	for i := range messages {
 		var err error
-		if c.addresses[i], err = p.address(&messages[i]); err != nil {
+		c.addresses[i], err = p.address(&messages[i])
+		if err != nil {
 			c.refuse(i, err)
 		}
 	}
@@ -99,7 +100,8 @@ func (c *call) send(ctx context.Context, l *link, b batch) {
 	for _, i := range b.indexes {
 		var w written
 		if failed == nil {
-			if w, failed = l.await(stop, results); failed != nil {
+			w, failed = l.await(stop, results)
+			if failed != nil {
 				cancel(failed)
 			}
 		}
@@ -111,7 +113,8 @@ func (c *call) send(ctx context.Context, l *link, b batch) {
 			broken = err
 		}
 		// A broker may detach a link between calls. The next wave sends the message on a new one.
-		if attached && w.err != nil && isDetached(w.err) && !c.again[i] {
+		staleLink := attached && w.err != nil && isDetached(w.err)
+		if staleLink && !c.again[i] {
 			c.again[i] = true
 			continue
 		}

@@ -104,7 +104,10 @@ func (p *Publisher) renew(l *link, c *claim) error {
 	token, expires, err := p.tokens(ctx, audience)
 	if err != nil {
 		err = fmt.Errorf("get a token: %w", err)
-	} else if err = l.conn.putToken(ctx, audience, token, expires); err == nil {
+	} else {
+		err = l.conn.putToken(ctx, audience, token, expires)
+	}
+	if err == nil {
 		c.expires = expires
 	}
 	left := time.Until(c.expires)

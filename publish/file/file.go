@@ -70,7 +70,8 @@ func (p *Publisher) publish(ctx context.Context, lines []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteAt(lines, size); err == nil {
+	_, err = f.WriteAt(lines, size)
+	if err == nil {
 		err = f.Sync()
 	}
 	if err == nil && size == 0 {

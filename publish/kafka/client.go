@@ -51,7 +51,8 @@ func connectionTo(brokers string) ([]kgo.Opt, error) {
 	}
 	var seeds []string
 	for b := range strings.SplitSeq(brokers, ",") {
-		if b = strings.TrimSpace(b); b == "" {
+		b = strings.TrimSpace(b)
+		if b == "" {
 			return nil, errors.New("a broker's address is empty: write them as host:port,host:port")
 		}
 		seeds = append(seeds, b)
@@ -75,7 +76,10 @@ func (c *client) open() error {
 	if err != nil {
 		return fmt.Errorf("kafka publisher: %w", err)
 	}
-	c.kafka, c.known, c.reads, c.greeted = k, make(map[string]bool), r, len(seedsOf(k)) == 1
+	c.kafka = k
+	c.known = make(map[string]bool)
+	c.reads = r
+	c.greeted = len(seedsOf(k)) == 1
 	return nil
 }
 
@@ -145,7 +149,8 @@ func (c *client) send(ctx context.Context, closed <-chan struct{}, records []*kg
 			mu.Lock()
 			defer mu.Unlock()
 			results[i] = result{true, err}
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				close(all)
 			}
 		})

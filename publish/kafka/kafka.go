@@ -154,7 +154,8 @@ const (
 )
 
 func (c Config) withDefaults() (_ Config, err error) {
-	if c.Source, err = event.Source(c.Source); err != nil {
+	c.Source, err = event.Source(c.Source)
+	if err != nil {
 		return c, fmt.Errorf("kafka publisher: %w", err)
 	}
 	if c.Topic == nil {

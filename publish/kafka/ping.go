@@ -62,8 +62,9 @@ func findBroker(ctx context.Context, brokers []*kgo.Broker) (int, error) {
 			if a.err == nil {
 				return a.from, nil
 			}
+			failed++
 			// A refused login says most, and a timeout least.
-			if failed++; !isLogin(failure) && !errors.Is(failure, io.EOF) && !errors.Is(a.err, context.DeadlineExceeded) {
+			if !isLogin(failure) && !errors.Is(failure, io.EOF) && !errors.Is(a.err, context.DeadlineExceeded) {
 				failure = a.err
 			}
 		case <-time.After(pause):

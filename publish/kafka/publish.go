@@ -24,7 +24,8 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 	}
 	for i := range messages {
 		var err error
-		if c.records[i].Record, c.records[i].size, err = p.encode(&messages[i]); err != nil {
+		c.records[i].Record, c.records[i].size, err = p.encode(&messages[i])
+		if err != nil {
 			c.Settle(i, err)
 		}
 	}
@@ -135,7 +136,9 @@ func (c *call) next(k *client, open []int) []int {
 		if full {
 			r.messages = 0 // later messages must not overtake
 		}
-		if elsewhere, ok := at[id]; full || id.is && (waits[id] || ok && elsewhere != topic) {
+		earlier, inWave := at[id]
+		mayOvertake := waits[id] || inWave && earlier != topic
+		if full || id.is && mayOvertake {
 			waits[id] = id.is
 			continue
 		}
@@ -206,7 +209,8 @@ func (c *call) blamesSeveral(ctx context.Context, wave []int, records []*kgo.Rec
 		if err == nil || isRefusal(err) {
 			continue
 		}
-		if err = c.explain(ctx, err, &c.Messages[i], records[n].Topic); relay.IsBackpressure(err) || !relay.IsUnavailable(err) {
+		err = c.explain(ctx, err, &c.Messages[i], records[n].Topic)
+		if relay.IsBackpressure(err) || !relay.IsUnavailable(err) {
 			blamed[records[n].Topic] = true
 		}
 	}

@@ -47,7 +47,8 @@ func NewSource(brokers string, cfg SourceConfig, options ...kgo.Opt) (*Source, e
 	}
 	cfg.Topics = slices.Clone(cfg.Topics)
 	for i, topic := range cfg.Topics {
-		if cfg.Topics[i] = strings.TrimSpace(topic); !isTopic(cfg.Topics[i]) {
+		cfg.Topics[i] = strings.TrimSpace(topic)
+		if !isTopic(cfg.Topics[i]) {
 			return nil, fmt.Errorf("kafka source: %q is not a valid topic name, which has up to 249 of the characters a-z, A-Z, 0-9, '.', '_' and '-': name each topic in full", topic)
 		}
 	}

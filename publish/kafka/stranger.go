@@ -31,14 +31,16 @@ func (m *member) strangers(s *survey) []receive.Loss {
 			// This commit proves nothing. Its owner may be one of ours that has stopped, and that a restore has removed from the list.
 			m.lookouts[p] = &lookout{commit: c, position: s.positions[p].offset}
 		}
-		if m.lookouts[p].seesStranger(s, p) {
+		hasStranger := m.lookouts[p].observe(s, p)
+		if hasStranger {
 			losses = append(losses, m.shared(p))
 		}
 	}
 	return losses
 }
 
-func (l *lookout) seesStranger(s *survey, p partitionOf) bool {
+// observe adds a survey to those that l has seen, and reports whether they show a stranger.
+func (l *lookout) observe(s *survey, p partitionOf) bool {
 	c := s.commits[p]
 	at, ok := s.positions[p]
 	isAhead := ok && !at.Stale && s.hasOffset(p) && c.offset > at.offset

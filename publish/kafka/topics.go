@@ -69,7 +69,9 @@ func (m *member) describe(ctx context.Context) (layout, error) {
 // deletedOf returns a loss for each of the earlier topics that is gone.
 func (l layout) deletedOf(earlier map[string]topicID) (losses []receive.Loss) {
 	for name, before := range earlier {
-		if now := l.ids[name]; l.missing[name] || now != before && now != (topicID{}) && before != (topicID{}) {
+		now := l.ids[name]
+		replaced := now != before && now != (topicID{}) && before != (topicID{})
+		if l.missing[name] || replaced {
 			losses = append(losses, deleted(name, before))
 		}
 	}

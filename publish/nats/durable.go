@@ -43,7 +43,8 @@ func (s *Source) findDurable(ctx context.Context, conn *nats.Conn, cfg SourceCon
 	}
 	d := &durable{SourceConfig: cfg, conn: conn, js: js}
 	if d.Stream == "" {
-		if d.Stream, err = d.findStream(ctx); err != nil {
+		d.Stream, err = d.findStream(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -73,7 +74,8 @@ func (d *durable) findStream(ctx context.Context) (string, error) {
 		}
 	}
 	slices.Sort(streams)
-	if streams = slices.Compact(streams); len(streams) > 1 {
+	streams = slices.Compact(streams)
+	if len(streams) > 1 {
 		return "", fmt.Errorf("the subjects are in the streams %s: name one, and run a source for each", strings.Join(streams, ", "))
 	}
 	return streams[0], nil
@@ -85,7 +87,9 @@ func (d *durable) create(ctx context.Context, start uint64) error {
 		Durable: d.Durable, FilterSubjects: d.Subjects, AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1,
 	}
 	if !outdated(d.conn.ConnectedServerVersion()) {
-		cfg.PriorityPolicy, cfg.PriorityGroups, cfg.PinnedTTL = jetstream.PriorityPolicyPinned, []string{"outbox"}, pinTTL
+		cfg.PriorityPolicy = jetstream.PriorityPolicyPinned
+		cfg.PriorityGroups = []string{"outbox"}
+		cfg.PinnedTTL = pinTTL
 	}
 	if d.creator != "" {
 		cfg.Metadata = map[string]string{creatorKey: d.creator}
@@ -135,7 +139,8 @@ func (d *durable) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		return nil, fmt.Errorf("%v was created anew", d)
 	}
 	if t := startTime(&answer.ConsumerInfo); !t.IsZero() && answer.AckFloor.Stream == 0 && d.created.IsZero() {
-		if d.start, err = d.seqAt(ctx, t); err != nil {
+		d.start, err = d.seqAt(ctx, t)
+		if err != nil {
 			return nil, err
 		}
 	}

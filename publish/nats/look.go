@@ -47,10 +47,12 @@ func (r *reader) look(ctx, link context.Context, batch []*message) error {
 // locate reads the position, and creates or corrects it if necessary. It asks the server
 // first, so the position covers whatever the consumer's own instances have acknowledged in the view.
 func (r *reader) locate(ctx context.Context) (v view, err error) {
-	if v.ConsumerInfo, err = r.info(ctx); err != nil {
+	v.ConsumerInfo, err = r.info(ctx)
+	if err != nil {
 		return v, err
 	}
-	if v.bounds, err = r.bounds(ctx); err != nil {
+	v.bounds, err = r.bounds(ctx)
+	if err != nil {
 		return v, err
 	}
 	r.filters = filters(&v.Config)

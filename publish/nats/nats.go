@@ -135,13 +135,15 @@ type Config struct {
 }
 
 func (c Config) withDefaults() (_ Config, err error) {
-	if c.Source, err = event.Source(c.Source); err != nil {
+	c.Source, err = event.Source(c.Source)
+	if err != nil {
 		return c, fmt.Errorf("nats publisher: %w", err)
 	}
 	if c.Subject == nil {
 		c.Subject = func(topic string) string { return topic }
 	}
-	if c.Window = cmp.Or(c.Window, 1024); c.Window < 0 {
+	c.Window = cmp.Or(c.Window, 1024)
+	if c.Window < 0 {
 		return c, fmt.Errorf("nats publisher: window is %d: give a number of messages above 0", c.Window)
 	}
 	return c, nil
@@ -173,7 +175,8 @@ func Connect(servers string, cfg Config, options ...nats.Option) (*Publisher, er
 	if err != nil {
 		return nil, err
 	}
-	if servers, err = checkServers(servers); err != nil {
+	servers, err = checkServers(servers)
+	if err != nil {
 		return nil, fmt.Errorf("nats publisher: %w", err)
 	}
 	all := slices.Concat(watchful(), []nats.Option{
@@ -244,7 +247,8 @@ func watchful() []nats.Option {
 func checkServers(servers string) (string, error) {
 	servers = secret.Trim(servers)
 	for s := range strings.SplitSeq(servers, ",") {
-		if s = strings.TrimSpace(s); !strings.Contains(s, "://") {
+		s = strings.TrimSpace(s)
+		if !strings.Contains(s, "://") {
 			s = "nats://" + s
 		}
 		if _, err := url.Parse(s); err != nil || redact.TornAfterHost(s) {

@@ -31,7 +31,8 @@ func (r *reader) open(ctx context.Context, start time.Time) error {
 		return err
 	}
 	r.created = info.Created
-	if r.puller, err = newPuller(r.durable, &info.Config); err != nil {
+	r.puller, err = newPuller(r.durable, &info.Config)
+	if err != nil {
 		return err
 	}
 	if info.NumWaiting > 0 { // another instance is reading

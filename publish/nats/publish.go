@@ -46,7 +46,8 @@ func (p *Publisher) publish(ctx context.Context, messages []relay.Message, encod
 	ready := make([]prepared, 0, len(messages))
 	for i := range messages {
 		msg, err := encode(&messages[i])
-		if errs[i] = err; err == nil {
+		errs[i] = err
+		if err == nil {
 			ready = append(ready, prepared{i, msg})
 		}
 	}

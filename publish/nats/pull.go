@@ -100,7 +100,9 @@ func (p *puller) next(ctx context.Context) (batch []*message, err error) {
 			if pins := msg.Header[pinHeader]; len(pins) > 0 && p.cfg.PriorityPolicy == jetstream.PriorityPolicyPinned {
 				p.pin = pins[len(pins)-1]
 			}
-			p.count, p.bytes, more = p.count-1, p.bytes-msg.Size(), meta.NumPending > 0
+			p.count--
+			p.bytes -= msg.Size()
+			more = meta.NumPending > 0
 			batch = append(batch, &message{Msg: msg, seq: meta.Sequence.Stream, time: meta.Timestamp, number: meta.Sequence.Consumer, more: more})
 		}
 	}
@@ -112,7 +114,8 @@ func (p *puller) status(msg *nats.Msg) error {
 		return nil
 	}
 	p.count = 0
-	switch code, text := msg.Header.Get("Status"), msg.Header.Get("Description"); {
+	code, text := msg.Header.Get("Status"), msg.Header.Get("Description")
+	switch {
 	case code == "408", text == "Batch Completed":
 	case code == "423": // the pin has moved
 		p.pin = ""

@@ -54,7 +54,8 @@ const (
 // Options set credentials and TLS. NewSource does not connect.
 func NewSource(servers string, cfg SourceConfig, options ...nats.Option) (*Source, error) {
 	servers, err := checkServers(servers)
-	if err = cmp.Or(err, cfg.check()); err != nil {
+	err = cmp.Or(err, cfg.check())
+	if err != nil {
 		return nil, fmt.Errorf("nats source: %w", err)
 	}
 	cfg.Subjects = slices.Compact(slices.Sorted(slices.Values(cfg.Subjects)))

@@ -42,7 +42,9 @@ var acceptScenarios = []Scenario{
 func everythingArrives(t *trial) {
 	p, topic := t.publisher(), t.Topic()
 	m := t.Message(topic, "order-42")
-	m.Type, m.ContentType, m.Revision = "order.placed", `text/plain; charset="utf-8"`, 1<<40
+	m.Type = "order.placed"
+	m.ContentType = `text/plain; charset="utf-8"`
+	m.Revision = 1 << 40
 	m.Headers = map[string]string{"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "X-Tenant": "acme"}
 	bare := t.Message(topic, "")
 	bare.Type = "t"

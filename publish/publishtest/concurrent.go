@@ -85,7 +85,8 @@ func closedAcceptsNothing(t *trial) {
 	p, topic := t.publisher(), t.Topic()
 	t.accept(p, t.messages(topic, 3)...)
 	closer, _ := p.(io.Closer)
-	if !t.Returns("Close", func() { _ = closer.Close() }) {
+	returned := t.Returns("Close", func() { _ = closer.Close() })
+	if !returned {
 		return
 	}
 	for i, err := range t.publish(p, t.messages(topic, 3)...) {

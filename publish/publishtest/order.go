@@ -103,7 +103,8 @@ func inSequence(t *trial, p relay.Publisher, fault func(awaitFailures func(n int
 				if i == each-1 {
 					<-faulty
 				}
-				if !t.persistShort(p, m, failed) {
+				accepted := t.persistShort(p, m, failed)
+				if !accepted {
 					return
 				}
 			}

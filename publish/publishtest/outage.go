@@ -66,7 +66,8 @@ func (t *trial) unavailable(p relay.Publisher, topic string) {
 		}
 		switch {
 		case all && late: // a slow machine can cause this once
-			if lateCalls++; lateCalls > 1 {
+			lateCalls++
+			if lateCalls > 1 {
 				t.Fatalf("the broker was down and Publish waited for the end of its context")
 			}
 		case all:

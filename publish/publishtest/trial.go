@@ -241,7 +241,8 @@ func (t *trial) persist(p relay.Publisher, ms ...relay.Message) bool {
 
 // deliver is like persist, but ends the scenario on a failure.
 func (t *trial) deliver(p relay.Publisher, ms ...relay.Message) {
-	if !t.persist(p, ms...) {
+	accepted := t.persist(p, ms...)
+	if !accepted {
 		runtime.Goexit()
 	}
 }

@@ -83,7 +83,7 @@ func (a *api) call(ctx context.Context, path string, body []byte, result any) er
 	}
 	switch {
 	case o.err == nil:
-		if json.Unmarshal(o.answer, result) != nil {
+		if err := json.Unmarshal(o.answer, result); err != nil {
 			return fmt.Errorf("%s does not answer as Pub/Sub does: check the endpoint", a.host)
 		}
 		return nil

@@ -60,7 +60,8 @@ func (p *Publisher) check(ctx context.Context, name string) error {
 	last := p.checks.get(name)
 	passed := last.passed
 	if !time.Now().Before(last.until) {
-		switch has, err := p.subscribed(ctx, name); {
+		has, err := p.subscribed(ctx, name)
+		switch {
 		case err == nil, status(err) == notFound:
 			passed = has
 		case status(err) == denied: // Probe warns of that
@@ -96,7 +97,8 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 		name = sample
 	}
 	found := relay.Broker{Summary: fmt.Sprintf("Google Pub/Sub, project %s at %s", p.api.project, p.api.host)}
-	switch _, err := p.subscribed(ctx, name); {
+	_, err := p.subscribed(ctx, name)
+	switch {
 	case status(err) == denied:
 		found.Warnings = append(found.Warnings, "the login may not list the subscriptions of every topic, "+
 			"so it may not notice a topic that has none and drops its messages: grant pubsub.topics.get on the project")

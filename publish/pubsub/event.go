@@ -70,7 +70,8 @@ func (p *Publisher) encode(m *relay.Message) (entry, error) {
 	}
 	plain := slices.DeleteFunc(cloudevents.PlainHeaders(m, p.cfg.PlainHeaders), illegal)
 	for i, a := range all {
-		if all[i].Name = prefix + a.Name; a.Name == "datacontenttype" && !cloudevents.IsStructured(a.Value) {
+		all[i].Name = prefix + a.Name
+		if a.Name == "datacontenttype" && !cloudevents.IsStructured(a.Value) {
 			all[i].Name = contentType
 		}
 	}
@@ -83,13 +84,15 @@ func (p *Publisher) encode(m *relay.Message) (entry, error) {
 	for _, a := range append(all, plain[:min(len(plain), maxAttributes-len(all))]...) {
 		attributes[a.Name] = a.Value
 	}
-	if e.head, err = json.Marshal(struct {
+	e.head, err = json.Marshal(struct {
 		Attributes  map[string]string `json:"attributes"`
 		OrderingKey string            `json:"orderingKey,omitempty"`
-	}{attributes, e.key}); err != nil {
+	}{attributes, e.key})
+	if err != nil {
 		return e, err
 	}
-	if e.head = append(e.head[:len(e.head)-1], `,"data":"`...); e.size() > maxEntries {
+	e.head = append(e.head[:len(e.head)-1], `,"data":"`...)
+	if e.size() > maxEntries {
 		return e, fmt.Errorf("the message has %d bytes with its attributes and in base64, and Pub/Sub's limit is 10 MB: store the payload elsewhere", e.size())
 	}
 	return e, nil

@@ -19,7 +19,8 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 	entries, topics := make([]entry, len(messages)), make(map[string]*topic)
 	for i := range messages {
 		var err error
-		if entries[i], err = p.encode(&messages[i]); err != nil {
+		entries[i], err = p.encode(&messages[i])
+		if err != nil {
 			c.Settle(i, relay.Permanent(fmt.Errorf("pubsub publisher: topic %q: %w", messages[i].Topic, err)))
 		} else if name := entries[i].topic; topics[name] == nil {
 			topics[name] = &topic{name: name}
@@ -50,7 +51,8 @@ type topic struct {
 
 // send publishes some of the entries in one request.
 func (p *Publisher) send(ctx context.Context, t *topic, entries []entry, request []int) error {
-	if t.check.Do(func() { t.checked = p.check(ctx, t.name) }); t.checked != nil {
+	t.check.Do(func() { t.checked = p.check(ctx, t.name) })
+	if t.checked != nil {
 		return t.checked
 	}
 	var result struct{ MessageIDs []string }

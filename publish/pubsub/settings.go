@@ -51,7 +51,8 @@ func (q *subscription) Check(ctx context.Context) (int64, error) {
 	}
 	q.checked = time.Now()
 	var s settings
-	switch err := q.call(ctx, requestTimeout, "", nil, &s); {
+	err := q.call(ctx, requestTimeout, "", nil, &s)
+	switch {
 	case status(err) == denied:
 		q.extension.Store(blindExtension)
 		q.warn(ctx, "the source cannot see whether the subscription keeps order and messages: grant pubsub.subscriptions.get on it")

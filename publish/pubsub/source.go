@@ -109,7 +109,8 @@ type subscription struct {
 func (q *subscription) call(ctx context.Context, timeout time.Duration, verb string, request map[string]any, result any) (err error) {
 	var body []byte
 	if request != nil {
-		if body, err = json.Marshal(request); err != nil {
+		body, err = json.Marshal(request)
+		if err != nil {
 			return err
 		}
 	}
@@ -144,7 +145,8 @@ func (q *subscription) Pull(ctx context.Context) (deliveries []receive.Delivery,
 			Message message
 		}
 	}
-	switch err := q.call(ctx, pullTimeout, ":pull", map[string]any{"maxMessages": receive.Batch}, &result); {
+	err := q.call(ctx, pullTimeout, ":pull", map[string]any{"maxMessages": receive.Batch}, &result)
+	switch {
 	case err == nil:
 		q.pulled.Store(true)
 	case status(err) == notFound:

@@ -108,7 +108,8 @@ func (c *connection) watch(blocks <-chan amqp.Blocking, closes <-chan *amqp.Erro
 				c.blocked.Store(nil)
 			}
 		case err := <-closes:
-			if c.err = amqp.ErrClosed; err != nil { // avoid a typed nil
+			c.err = amqp.ErrClosed
+			if err != nil { // avoid a typed nil
 				c.err = err
 			}
 			close(c.gone)

@@ -45,7 +45,8 @@ func (r *reader) consume(ctx context.Context, queue settings) (*amqp.Channel, <-
 		if q.Consumers == 0 {
 			// A classic queue with a single active consumer refuses every exclusive one.
 			ch, incoming, err := r.subscribeAlone(ctx, queue, exclusive && (!refused || queue.unknown == ""), args)
-			if refused = isInUse(err); !refused {
+			refused = isInUse(err)
+			if !refused {
 				return ch, incoming, err
 			}
 		} else {

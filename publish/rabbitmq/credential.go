@@ -28,7 +28,8 @@ func (p *Publisher) credential() [sha256.Size]byte {
 func tlsOf(uri *amqp.URI) (_ *tls.Config, err error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: uri.ServerName}
 	if uri.CACertFile != "" {
-		if config.RootCAs, err = secret.ReadRoots(uri.CACertFile); err != nil {
+		config.RootCAs, err = secret.ReadRoots(uri.CACertFile)
+		if err != nil {
 			return nil, fmt.Errorf("cacertfile: %w", err)
 		}
 	}

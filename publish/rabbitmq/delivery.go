@@ -27,8 +27,9 @@ func delivery(d *amqp.Delivery, queue string) receive.Delivery {
 	}
 	for _, h := range decodeHeaders(entries) {
 		out.Headers = append(out.Headers, h.as(h.name))
-		if name := h.name; len(name) > len(prefix) && (strings.HasPrefix(name, prefix) || strings.HasPrefix(name, otherPrefix)) && h.value != nil {
-			out.Attributes = append(out.Attributes, h.as(name[len(prefix):]))
+		prefixed := strings.HasPrefix(h.name, prefix) || strings.HasPrefix(h.name, otherPrefix)
+		if prefixed && len(h.name) > len(prefix) && h.value != nil {
+			out.Attributes = append(out.Attributes, h.as(h.name[len(prefix):]))
 		}
 	}
 	property := func(name, value string) {

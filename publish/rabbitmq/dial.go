@@ -74,7 +74,8 @@ func dialOne(server string, o amqp.Config, name string, v *valve) (*connection, 
 	o.Properties = properties
 	c := &connection{raw: raw, gone: make(chan struct{})}
 	_, rest, _ := strings.Cut(server, ":")
-	if c.amqp, err = amqp.DialConfig("amqp:"+rest, o); err != nil { // with amqps, the client would add TLS again
+	c.amqp, err = amqp.DialConfig("amqp:"+rest, o) // with amqps, the client would add TLS again
+	if err != nil {
 		_ = raw.Close()
 		if errors.Is(err, amqp.ErrCredentials) {
 			err = fmt.Errorf("%w: correct them, or renew the token", err)
@@ -95,14 +96,16 @@ func openStream(server string, o amqp.Config) (raw, stream net.Conn, err error) 
 	}
 	secure, config := uri.Scheme == "amqps", o.TLSClientConfig.Clone()
 	if secure && config == nil {
-		if config, err = tlsOf(&uri); err != nil {
+		config, err = tlsOf(&uri)
+		if err != nil {
 			return nil, nil, err
 		}
 	}
 	if o.Dial == nil {
 		o.Dial = (&net.Dialer{Timeout: dialTimeout}).Dial
 	}
-	if raw, err = o.Dial("tcp", net.JoinHostPort(uri.Host, strconv.Itoa(uri.Port))); err != nil {
+	raw, err = o.Dial("tcp", net.JoinHostPort(uri.Host, strconv.Itoa(uri.Port)))
+	if err != nil {
 		return nil, nil, err
 	}
 	stream, err = raw, raw.SetDeadline(time.Now().Add(greetTimeout)) // the client clears the deadline

@@ -94,7 +94,8 @@ func (d *decoder) sized(size uint64) []byte { return d.take(d.number(size)) }
 
 // value reads a value of any type that RabbitMQ knows, in a form that JSON holds exactly.
 func (d *decoder) value(depth int) any {
-	switch d.number(1) {
+	tag := d.number(1)
+	switch tag {
 	case 'V':
 		return nil
 	case 't':

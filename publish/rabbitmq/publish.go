@@ -17,7 +17,8 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 	c := &call{Call: waves.NewCall("rabbitmq publisher", p.closed, messages), p: p, encoded: make([]*publishing, len(messages))}
 	for i := range messages {
 		var err error
-		if c.encoded[i], err = p.encode(&messages[i]); err != nil {
+		c.encoded[i], err = p.encode(&messages[i])
+		if err != nil {
 			c.Settle(i, err)
 		}
 	}
@@ -56,7 +57,8 @@ func (c *call) send(ctx context.Context, s *slot, wave []int) error {
 	if err != nil {
 		return err
 	}
-	if wave, err = c.prepare(ctx, ch.conn, wave); err != nil || len(wave) == 0 {
+	wave, err = c.prepare(ctx, ch.conn, wave)
+	if err != nil || len(wave) == 0 {
 		return err
 	}
 	sent := make([]*publishing, len(wave))
@@ -69,10 +71,12 @@ func (c *call) send(ctx context.Context, s *slot, wave []int) error {
 		return nil
 	}
 	s.drop()
-	switch {
-	case !errors.Is(why, errException):
+	if !errors.Is(why, errException) {
 		return stopped(ctx, ch.conn, why)
-	case c.renew(ch.conn, why):
+	}
+	renewed := c.renew(ch.conn, why)
+	switch {
+	case renewed: // the next wave tries the new credential
 	case len(left) == 1:
 		c.blame(ch.conn, left[0], why)
 		c.alone = false
@@ -82,8 +86,8 @@ func (c *call) send(ctx context.Context, s *slot, wave []int) error {
 	return nil
 }
 
-// renew reports whether err is a refusal that a new credential may fix. If so, the next wave
-// reconnects. A call reconnects at most once for this reason.
+// renew retires conn if err is a refusal that a new credential may fix, and reports whether it did.
+// The next wave then reconnects. A call reconnects at most once for this reason.
 func (c *call) renew(conn *connection, err error) bool {
 	if c.renewed || !isCode(err, amqp.AccessRefused) {
 		return false
@@ -98,7 +102,8 @@ func (c *call) blame(conn *connection, culprit int, why error) {
 	conn.known.Delete(c.encoded[culprit].place())
 	err, refused := c.explain(why, culprit), isCode(why, amqp.AccessRefused)
 	for i := range c.Messages {
-		if i == culprit || refused && !c.Settled(i) && c.Messages[i].Topic == c.Messages[culprit].Topic {
+		alsoRefused := refused && !c.Settled(i) && c.Messages[i].Topic == c.Messages[culprit].Topic
+		if i == culprit || alsoRefused {
 			c.Settle(i, err)
 		}
 	}
@@ -116,12 +121,17 @@ func (c *call) prepare(ctx context.Context, conn *connection, wave []int) ([]int
 			err = conn.check(ctx, c.p, s)
 			checked[s.place()] = err
 		}
+		if isUnanswered(err) {
+			return nil, stopped(ctx, conn, err)
+		}
+		if !known {
+			renewed := c.renew(conn, err)
+			if renewed {
+				return nil, nil
+			}
+		}
 		most := conn.amqp.Config.FrameSize
 		switch {
-		case isUnanswered(err):
-			return nil, stopped(ctx, conn, err)
-		case !known && c.renew(conn, err):
-			return nil, nil
 		case err != nil:
 			c.Settle(i, c.explain(err, i))
 		case most > 0 && s.headers > most:

@@ -45,8 +45,10 @@ func (r *reader) prepare(ctx context.Context) (settings, error) {
 	if err != nil {
 		return queue, err
 	}
-	if missing && !backoff.Sleep(ctx, settleFor) {
-		return queue, ctx.Err()
+	if missing {
+		if !backoff.Sleep(ctx, settleFor) {
+			return queue, ctx.Err()
+		}
 	}
 	for _, key := range r.RoutingKeys {
 		err := r.conn.scratch(func(ch *amqp.Channel) error { return ch.QueueBind(r.Queue, key, r.Exchange, false, nil) })
@@ -102,14 +104,21 @@ func (r *reader) declare(missing bool) (settings, error) {
 			return err
 		})
 		refusal, ok := errors.AsType[*amqp.Error](err)
-		switch {
-		case ok && refusal.Code == amqp.PreconditionFailed && queue.adopt(refusal.Reason):
-		case ok && !missing && (refusal.Code == amqp.PreconditionFailed || refusal.Code == amqp.AccessRefused):
-			queue.giveUp(refusal.Reason)
-			return queue, nil
-		default:
+		if !ok {
 			return queue, err
 		}
+		differs := refusal.Code == amqp.PreconditionFailed
+		if differs {
+			adopted := queue.adopt(refusal.Reason)
+			if adopted {
+				continue
+			}
+		}
+		if !missing && (differs || refusal.Code == amqp.AccessRefused) {
+			queue.giveUp(refusal.Reason)
+			return queue, nil
+		}
+		return queue, err
 	}
 }
 

@@ -157,7 +157,8 @@ const (
 )
 
 func (c Config) withDefaults() (_ Config, err error) {
-	if c.Source, err = event.Source(c.Source); err != nil {
+	c.Source, err = event.Source(c.Source)
+	if err != nil {
 		return c, fmt.Errorf("rabbitmq publisher: %w", err)
 	}
 	if c.Route == nil {
@@ -204,7 +205,8 @@ func Connect(servers string, cfg Config, options amqp.Config) (*Publisher, error
 	}
 	p := &Publisher{cfg: cfg, options: options, places: make(chan struct{}, cfg.Channels), closed: make(chan struct{})}
 	p.missing.Grace, p.returned.Grace = cfg.MissingGrace, cfg.MissingGrace
-	if p.servers, err = parseServers(servers); err != nil {
+	p.servers, err = parseServers(servers)
+	if err != nil {
 		return nil, fmt.Errorf("rabbitmq publisher: %w", err)
 	}
 	for range cfg.Channels {

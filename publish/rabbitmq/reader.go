@@ -127,8 +127,11 @@ func (r *reader) watch(ctx context.Context) error {
 			}
 			answered <- err
 		}()
-		if err := r.await(answered); err != nil || !backoff.Sleep(ctx, lookEvery) {
+		if err := r.await(answered); err != nil {
 			return err
+		}
+		if !backoff.Sleep(ctx, lookEvery) {
+			return nil
 		}
 	}
 }

@@ -60,7 +60,8 @@ func currentValue(refusal string) (value any, shown bool) {
 		return nil, found != nil
 	}
 	text, kind := found[1]+found[2], found[3]
-	switch number, notNumber := strconv.ParseInt(text, 10, 64); {
+	number, notNumber := strconv.ParseInt(text, 10, 64)
+	switch {
 	case kind != "longstr" && notNumber == nil:
 		return number, true
 	case kind != "longstr" && (text == "true" || text == "false"):

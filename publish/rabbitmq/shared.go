@@ -26,7 +26,9 @@ func (r *reader) watchReaders(ctx context.Context) error {
 	enough := int(max(3*r.conn.amqp.Config.Heartbeat, nodeTimeout)/lookEvery) + 3
 	memory, list := receive.MemoryOf(r.sink), &roll{conn: r.conn, name: r.Queue + rollSuffix}
 	for looks := 0; ; {
-		if looks++; !outnumber(ctx, r.countReaders(ctx, list), memory) {
+		looks++
+		readers := r.countReaders(ctx, list)
+		if !outnumber(ctx, readers, memory) {
 			looks = 0
 		}
 		if looks == enough {
@@ -99,7 +101,8 @@ func (l *roll) join() (err error) {
 			return nil
 		}
 	}
-	if l.joined, err = l.conn.amqp.Channel(); err != nil {
+	l.joined, err = l.conn.amqp.Channel()
+	if err != nil {
 		return err
 	}
 	l.cancels = l.joined.NotifyCancel(make(chan string, 1))

@@ -55,7 +55,8 @@ func NewSource(servers string, cfg SourceConfig, options amqp.Config) (*Source, 
 	case strings.HasPrefix(cfg.Queue, "amq."):
 		return nil, fmt.Errorf(`rabbitmq source: queue %q: the server reserves names that begin with "amq.": choose another`, cfg.Queue)
 	}
-	if cfg.RoutingKeys = names[2:]; cfg.Exchange != "" && len(cfg.RoutingKeys) == 0 {
+	cfg.RoutingKeys = names[2:]
+	if cfg.Exchange != "" && len(cfg.RoutingKeys) == 0 {
 		cfg.RoutingKeys = []string{"#"}
 	}
 	return &Source{cfg: cfg, servers: list, options: options}, nil
@@ -76,7 +77,8 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	cfg.Queue, cfg.Logger = cmp.Or(cfg.Queue, sink.Consumer()), cmp.Or(cfg.Logger, slog.Default())
 	r := &reader{SourceConfig: cfg, sink: sink, valve: newValve(), connect: s.connect, warned: &s.warned}
 	var err error
-	if r.conn, err = s.connect(ctx, r.valve); err == nil {
+	r.conn, err = s.connect(ctx, r.valve)
+	if err == nil {
 		err = r.run(ctx)
 	}
 	switch {

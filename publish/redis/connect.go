@@ -108,17 +108,27 @@ func clusterClient(o redis.ClusterOptions, blocks time.Duration) *redis.ClusterC
 		newClient = redis.NewClient
 	}
 	o.NewClient = func(node *redis.Options) *redis.Client { return newClient(tuned(*node, blocks)) }
-	o.ReadOnly, o.RouteByLatency, o.RouteRandomly = false, false, false // a replica may lag
+	// A replica may lag.
+	o.ReadOnly = false
+	o.RouteByLatency = false
+	o.RouteRandomly = false
 	return redis.NewClusterClient(&o)
 }
 
 // sentinelClient returns a client of the master, with the settings of [tuned].
 func sentinelClient(o redis.FailoverOptions, blocks time.Duration) *redis.Client {
 	t := tuned(redis.Options{}, blocks)
-	o.MaxRetries, o.DialerRetries, o.ContextTimeoutEnabled = t.MaxRetries, t.DialerRetries, t.ContextTimeoutEnabled
-	o.DialTimeout, o.ReadTimeout, o.WriteTimeout = t.DialTimeout, t.ReadTimeout, t.WriteTimeout
+	o.MaxRetries = t.MaxRetries
+	o.DialerRetries = t.DialerRetries
+	o.ContextTimeoutEnabled = t.ContextTimeoutEnabled
+	o.DialTimeout = t.DialTimeout
+	o.ReadTimeout = t.ReadTimeout
+	o.WriteTimeout = t.WriteTimeout
 	o.Protocol, o.DisableIdentity = t.Protocol, t.DisableIdentity
-	o.ReplicaOnly, o.RouteByLatency, o.RouteRandomly = false, false, false // only the master takes writes
+	// Only the master takes writes.
+	o.ReplicaOnly = false
+	o.RouteByLatency = false
+	o.RouteRandomly = false
 	return redis.NewFailoverClient(&o)
 }
 

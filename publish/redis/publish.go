@@ -119,7 +119,8 @@ func (p *Publisher) pipeline(ctx context.Context, server *redis.Client, entries 
 	var replicas error
 	if wait != nil {
 		n, err := wait.Int()
-		if replicas = err; err == nil && n < p.cfg.Replicas {
+		replicas = err
+		if err == nil && n < p.cfg.Replicas {
 			replicas = fmt.Errorf("%d of %d replicas have acknowledged it in time", n, p.cfg.Replicas)
 		}
 	}

@@ -55,8 +55,9 @@ type progress struct {
 func (r *reader) run(ctx, link context.Context) error {
 	for link.Err() == nil {
 		var err error
+		inDoubt := r.inDoubt.Swap(false)
 		switch {
-		case r.inDoubt.Swap(false):
+		case inDoubt:
 			err = r.align(link)
 		case r.at.id.before(r.lead):
 			err = r.readAgain(ctx, link)

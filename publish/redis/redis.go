@@ -115,7 +115,8 @@ type Config struct {
 }
 
 func (c Config) withDefaults() (_ Config, err error) {
-	if c.Source, err = event.Source(c.Source); err != nil {
+	c.Source, err = event.Source(c.Source)
+	if err != nil {
 		return c, fmt.Errorf("redis publisher: %w", err)
 	}
 	if c.Stream == nil {

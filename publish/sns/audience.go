@@ -44,7 +44,8 @@ func (p *Publisher) checkAudience(ctx context.Context, topic string) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if a.gone.Swap(false) { // it comes back without subscriptions
+	wasGone := a.gone.Swap(false)
+	if wasGone { // it comes back without subscriptions
 		a.until = time.Time{}
 	}
 	if time.Now().Before(a.until) {
@@ -62,14 +63,17 @@ func (p *Publisher) checkAudience(ctx context.Context, topic string) error {
 				err = nil // the last look holds
 			}
 		default:
-			if err = nil; !a.warned {
+			err = nil
+			if !a.warned {
 				a.warned = true
 				p.shared.Log().WarnContext(ctx, "the publisher cannot see whether an SNS topic has a subscription; without one, its messages are lost",
 					"topic", topic, "error", f.Explain(listRight, nil))
 			}
 		}
 	}
-	if a.err, a.until = err, time.Now().Add(trustFor); err != nil {
+	a.err = err
+	a.until = time.Now().Add(trustFor)
+	if err != nil {
 		a.until = time.Now().Add(doubtFor)
 	}
 	return err

@@ -58,8 +58,12 @@ var contentChecks = []check{
 }
 
 func eventsAreExact(t *trial) {
-	full, none, empty := t.OddHeaders(t.topic), t.Message(t.topic, "nil"), t.Message(t.topic, "empty")
-	full.Revision, none.Payload, empty.Payload = 1<<40, nil, []byte{}
+	full := t.OddHeaders(t.topic)
+	none := t.Message(t.topic, "nil")
+	empty := t.Message(t.topic, "empty")
+	full.Revision = 1 << 40
+	none.Payload = nil
+	empty.Payload = []byte{}
 	t.publish(full, none, empty)
 	t.publish(t.OddKeys(t.topic)...)
 	t.publish(t.OddPayloads(t.topic, "application/octet-stream", `text/plain; charset="utf-8"`)...)
@@ -156,7 +160,8 @@ func brokersKey(t *trial) {
 func (t *trial) ids(deliveries []receive.Delivery) int {
 	ids := make(map[[2]string]bool)
 	for _, d := range deliveries {
-		if ids[[2]string{d.Topic, d.ID}] = true; d.ID == "" {
+		ids[[2]string{d.Topic, d.ID}] = true
+		if d.ID == "" {
 			t.Fatalf("the message with the body %s has no ID", rig.Quote(d.Body))
 		}
 	}

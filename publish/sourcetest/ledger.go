@@ -45,7 +45,8 @@ func (l *ledger) expect(ms []relay.Message) {
 	for i := range ms {
 		e := &event{Message: ms[i], place: 1}
 		if e.HasKey() {
-			if e.before = l.last[e.Key]; e.before != nil {
+			e.before = l.last[e.Key]
+			if e.before != nil {
 				e.place += e.before.place
 			}
 			l.last[e.Key] = e
@@ -65,7 +66,9 @@ func (l *ledger) judge(batch []receive.Delivery) (events []*event) {
 		m := decode(&d)
 		e := l.events[m.ID]
 		if e == nil {
-			d.Attributes, d.Headers, d.Body = slices.Clone(d.Attributes), slices.Clone(d.Headers), slices.Clone(d.Body)
+			d.Attributes = slices.Clone(d.Attributes)
+			d.Headers = slices.Clone(d.Headers)
+			d.Body = slices.Clone(d.Body)
 			l.others = append(l.others, d)
 			continue
 		}

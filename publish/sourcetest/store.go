@@ -92,7 +92,7 @@ func failureLosesNothing(t *trial) {
 		before := in.now()
 		b, release := blocked()
 		in.behave(func(ctx context.Context, batch []receive.Delivery, events []*event) error {
-			if b(ctx, batch, events) == nil {
+			if err := b(ctx, batch, events); err == nil {
 				in.behave(nil)
 				t.store(events[:len(events)*part/2])
 			}
@@ -125,7 +125,9 @@ func blockLimitsIntake(t *trial) {
 	const chatter = 20
 	for taken, before := -n, -2*n; taken-before > chatter; {
 		t.watch()
-		if before, taken = taken, in.now().inStore; x != nil {
+		before = taken
+		taken = in.now().inStore
+		if x != nil {
 			taken = max(taken, x.Downloaded()/size)
 		}
 		if taken > n*2/3 {

@@ -102,11 +102,13 @@ func (t *trial) deliver(ms []relay.Message) {
 			if err == nil {
 				continue
 			}
-			if left = append(left, ms[i]); relay.IsPermanent(err) || time.Since(began) > 2*t.HangLimit() || t.Ctx.Err() != nil {
+			left = append(left, ms[i])
+			if relay.IsPermanent(err) || time.Since(began) > 2*t.HangLimit() || t.Ctx.Err() != nil {
 				t.Fatalf("publish: %v", err)
 			}
 		}
-		if ms = left; len(ms) == 0 {
+		ms = left
+		if len(ms) == 0 {
 			return
 		}
 	}

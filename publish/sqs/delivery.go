@@ -30,8 +30,9 @@ func (q *queue) delivery(ctx context.Context, m *types.Message) receive.Delivery
 	}
 	switch e, ok := parseEnvelope(d.Body); {
 	case ok && slices.Contains(q.Unwrap, e.TopicArn):
-		// SNS's id stays the same if SNS delivers twice, and SQS's does not.
-		d.Topic, d.ID, d.Body = strings.TrimSuffix(e.TopicArn[strings.LastIndex(e.TopicArn, ":")+1:], amazon.FIFO), e.MessageID, []byte(*e.Message)
+		d.Topic = strings.TrimSuffix(e.TopicArn[strings.LastIndex(e.TopicArn, ":")+1:], amazon.FIFO)
+		d.ID = e.MessageID // SNS's id stays the same if SNS delivers twice, and SQS's does not
+		d.Body = []byte(*e.Message)
 		e.addHeaders(headers)
 	case ok:
 		q.wrapped.Do(func() {
@@ -57,8 +58,13 @@ type envelope struct {
 }
 
 func parseEnvelope(body []byte) (e envelope, ok bool) {
-	ok = !bytes.HasPrefix(body, []byte(cloudevents.Start)) && bytes.Contains(body, []byte(`"TopicArn"`)) && json.Unmarshal(body, &e) == nil
-	return e, ok && e.Type == "Notification" && e.MessageID != "" && e.Message != nil
+	if bytes.HasPrefix(body, []byte(cloudevents.Start)) || !bytes.Contains(body, []byte(`"TopicArn"`)) {
+		return e, false
+	}
+	if err := json.Unmarshal(body, &e); err != nil {
+		return e, false
+	}
+	return e, e.Type == "Notification" && e.MessageID != "" && e.Message != nil
 }
 
 func (e *envelope) addHeaders(headers map[string]string) {

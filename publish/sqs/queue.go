@@ -49,7 +49,8 @@ func (q *queue) Check(ctx context.Context) (int64, error) {
 	defer cancel()
 	s, err := q.client.inspect(asking, q.Queue)
 	if err != nil {
-		if q.blind = amazon.Classify(err).Class == amazon.Denied; !q.blind {
+		q.blind = amazon.Classify(err).Class == amazon.Denied
+		if !q.blind {
 			return 0, q.explain(inspectRight, err)
 		}
 		q.log.WarnContext(ctx, "the source cannot see the queue's backlog, settings and losses", "error", q.explain(inspectRight, err))

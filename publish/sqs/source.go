@@ -66,7 +66,9 @@ var _ receive.Unordered = (*Source)(nil)
 
 // NewSource returns a source. It refuses to read a standard queue; see [Source.AllowUnordered].
 func NewSource(config aws.Config, cfg SourceConfig) (*Source, error) {
-	cfg.Visibility, cfg.Readers, cfg.Unwrap = cmp.Or(cfg.Visibility, 30*time.Second), cmp.Or(cfg.Readers, 4), slices.Clone(cfg.Unwrap)
+	cfg.Visibility = cmp.Or(cfg.Visibility, 30*time.Second)
+	cfg.Readers = cmp.Or(cfg.Readers, 4)
+	cfg.Unwrap = slices.Clone(cfg.Unwrap)
 	c, err := newClient(config, cfg.Account)
 	if err := cmp.Or(err, cfg.check()); err != nil {
 		return nil, fmt.Errorf("sqs source: %w", err)

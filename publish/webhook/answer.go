@@ -68,7 +68,8 @@ func (e *episode) judge(err error) error {
 	if e.over() {
 		e.first = time.Now()
 	}
-	if e.last = time.Now(); e.last.Sub(e.first) < ambiguousFor {
+	e.last = time.Now()
+	if e.last.Sub(e.first) < ambiguousFor {
 		return err
 	}
 	return answer

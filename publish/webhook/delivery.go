@@ -31,7 +31,8 @@ func deliveryOf(header http.Header, body []byte) receive.Delivery {
 		d.Attributes = attributesOf(http.Header{"Content-Type": header.Values("Content-Type")})
 	}
 	for _, name := range slices.Sorted(maps.Keys(header)) {
-		if name == idHeader || name == "Content-Type" || name == "Content-Encoding" || !isReserved(name) && !private.MatchString(name) {
+		describesMessage := name == idHeader || name == "Content-Type" || name == "Content-Encoding"
+		if describesMessage || !isReserved(name) && !private.MatchString(name) {
 			for _, value := range header[name] {
 				d.Headers = append(d.Headers, cloudevents.Attribute{Name: name, Value: value})
 			}

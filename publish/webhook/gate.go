@@ -80,7 +80,9 @@ func (g *gate) pass(ctx context.Context, topic string, request func() error) (wa
 	}
 	g.mu.Lock()
 	w := &g.queue.windows[t.pace]
-	size, latency, pause := w.size, t.flow.latency, time.Until(g.resume)
+	size := w.size
+	latency := t.flow.latency
+	pause := time.Until(g.resume)
 	g.mu.Unlock()
 	if pause > 0 {
 		err := fmt.Errorf("not sent, because the endpoint's Retry-After lasts another %v", pause.Round(time.Millisecond))
@@ -107,7 +109,8 @@ func (g *gate) pass(ctx context.Context, topic string, request func() error) (wa
 	}
 	// Refused messages, canceled calls and requests from before a resize say nothing
 	// about the current load.
-	if size == w.size && !relay.IsPermanent(err) && !errors.Is(err, errGone) && !canceled {
+	refused := relay.IsPermanent(err) || errors.Is(err, errGone)
+	if !refused && !canceled && size == w.size {
 		w.record(took, err != nil)
 	}
 	return waited, g.episode.judge(err)

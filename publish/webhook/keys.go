@@ -64,7 +64,8 @@ func decodeSecrets(secrets []string) ([]key, error) {
 	keys := make([]key, len(secrets))
 	for i, s := range secrets {
 		var ok bool
-		if keys[i], ok = decodeSecret(s); !ok {
+		keys[i], ok = decodeSecret(s)
+		if !ok {
 			return nil, fmt.Errorf("secret %d cannot be used: write it as whsec_ and the base64 of %d to %d random bytes, "+
 				"or as whsk_ (private) or whpk_ (public) and the base64 of a raw ed25519 key", i+1, minSecret, maxSecret)
 		}

@@ -128,7 +128,8 @@ func (q *queue) overdue(t *ticket) {
 
 // leave gives up a slot, or a place in the queue.
 func (q *queue) leave(t *ticket) {
-	if t.left = true; t.admitted {
+	t.left = true
+	if t.admitted {
 		q.hold(t, -1)
 	} else {
 		q.waiting = slices.DeleteFunc(q.waiting, func(other *ticket) bool { return other == t })
@@ -138,7 +139,8 @@ func (q *queue) leave(t *ticket) {
 	}
 	now := time.Now()
 	for _, s := range []*share{&t.flow.share, t.flow.relay} {
-		s.tickets, s.left = s.tickets-1, now
+		s.tickets--
+		s.left = now
 	}
 	q.admit()
 }
@@ -161,7 +163,10 @@ func (q *queue) admit() {
 			t := q.waiting[i]
 			q.waiting = slices.Delete(q.waiting, i, i+1)
 			q.turns++
-			t.admitted, t.pace, t.flow.served, t.flow.relay.served = true, p, q.turns, q.turns
+			t.admitted = true
+			t.pace = p
+			t.flow.served = q.turns
+			t.flow.relay.served = q.turns
 			q.hold(t, 1)
 			close(t.turn)
 		}
@@ -173,8 +178,11 @@ func (q *queue) next(p pace) int {
 	var best *flow
 	at := -1
 	for i, t := range q.waiting {
-		if f := t.flow; f != best && f.pace() == p &&
-			(best == nil || cmp.Or(f.relay.compare(best.relay, p), f.compare(&best.share, p)) < 0) {
+		f := t.flow
+		if f == best || f.pace() != p {
+			continue
+		}
+		if best == nil || cmp.Or(f.relay.compare(best.relay, p), f.compare(&best.share, p)) < 0 {
 			best, at = f, i
 		}
 	}

@@ -161,16 +161,18 @@ func (s *Source) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	d, status, err := s.read(w, r)
-	switch {
-	case err != nil:
+	if err != nil {
 		s.logRefusal(r.Context(), status, err)
 		http.Error(w, err.Error(), status)
-	case s.submit(r.Context(), d):
-		w.WriteHeader(http.StatusNoContent)
-	default:
+		return
+	}
+	stored := s.submit(r.Context(), d)
+	if !stored {
 		w.Header().Set("Retry-After", "1")
 		http.Error(w, "the message cannot be stored now: send it again", http.StatusServiceUnavailable)
+		return
 	}
+	w.WriteHeader(http.StatusNoContent)
 }
 
 // read checks a request and returns its message, or else the status of the refusal.
@@ -225,7 +227,11 @@ func (s *Source) submit(ctx context.Context, d receive.Delivery) bool {
 // logRefusal tells the operator what a sender may not show, since it ignores the body of an answer.
 func (s *Source) logRefusal(ctx context.Context, status int, err error) {
 	last, known := s.logged.LoadOrStore(status, time.Now())
-	if at, _ := last.(time.Time); !known || time.Since(at) >= time.Minute && s.logged.CompareAndSwap(status, last, time.Now()) {
+	due := !known
+	if at, _ := last.(time.Time); known && time.Since(at) >= time.Minute {
+		due = s.logged.CompareAndSwap(status, last, time.Now()) // only one of several concurrent requests logs
+	}
+	if due {
 		s.cfg.Logger.WarnContext(ctx, "webhook refused", "status", status, "error", err)
 	}
 }

@@ -35,7 +35,9 @@ func (w *window) record(took time.Duration, failed bool) {
 	}
 	if n := len(w.took) + w.failed; n >= max(w.size, minRound) {
 		w.size = max(w.least, w.next(n))
-		w.took, w.failed, w.full = w.took[:0], 0, false
+		w.took = w.took[:0]
+		w.failed = 0
+		w.full = false
 	}
 }
 

@@ -43,7 +43,8 @@ func encode(m *relay.Message, source string, plainHeaders []string, fifo bool) (
 			return e, fmt.Errorf("header %q is not UTF-8: encode it, for example as base64", name)
 		}
 	}
-	if e.Attributes, err = attributes(m, plainHeaders); err != nil {
+	e.Attributes, err = attributes(m, plainHeaders)
+	if err != nil {
 		return e, err
 	}
 	e.Body = escaper.Replace(string(event.Exact(source, m, "\ufffe\uffff")))

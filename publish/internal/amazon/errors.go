@@ -95,7 +95,8 @@ func Classify(err error) *Failure {
 		return &Failure{Class: Outage, text: err.Error(), cause: err}
 	}
 	f := Refusal(new(answer.ErrorCode()), new(answer.ErrorMessage()), status < http.StatusInternalServerError)
-	switch f.cause = err; {
+	f.cause = err
+	switch {
 	case f.Code == "UnknownError": // as from a proxy
 		f.text = fmt.Sprint("HTTP status ", status)
 	case f.Class == Other && status == http.StatusForbidden:

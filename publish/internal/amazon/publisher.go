@@ -65,10 +65,12 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 	for i := range messages {
 		m := &messages[i]
 		var err error
-		if destinations[i], err = p.destination(ctx, m.Prefix+m.Topic); err == nil {
+		destinations[i], err = p.destination(ctx, m.Prefix+m.Topic)
+		if err == nil {
 			entries[i], err = encode(m, p.Source, p.PlainHeaders, IsFIFO(destinations[i]))
 		}
-		if entries[i].ID = strconv.Itoa(i); err != nil {
+		entries[i].ID = strconv.Itoa(i)
+		if err != nil {
 			call.Settle(i, relay.Permanent(fmt.Errorf("%s: topic %q: %w", p.Name, m.Topic, err)))
 		}
 	}
@@ -131,7 +133,8 @@ func (p *Publisher) judge(ctx context.Context, topic, destination string, f *Fai
 			return wrap(fmt.Errorf("no answer: %w", context.Cause(ctx)))
 		}
 	}
-	switch err := wrap(f.Explain(p.Right, p.Credentials)); f.Class {
+	err := wrap(f.Explain(p.Right, p.Credentials))
+	switch f.Class {
 	case Outage, NoLogin, BadLogin:
 		return relay.Unavailable(err)
 	case Denied, Encryption, Throttled, Mismatch:
@@ -156,7 +159,8 @@ func (p *Publisher) Probe(ctx context.Context, summary, right string, inspect fu
 	warnings, err := inspect(ctx, name)
 	if err != nil {
 		f := Classify(err)
-		if err = f.Explain(right, p.Credentials); f.Class == Outage || f.Class == NoLogin || f.Class == BadLogin {
+		err = f.Explain(right, p.Credentials)
+		if f.Class == Outage || f.Class == NoLogin || f.Class == BadLogin {
 			return relay.Broker{}, fmt.Errorf("%s: %w", p.Name, err)
 		}
 		warnings = []string{fmt.Sprintf("%s %s: %v", p.Noun, name, err)}

@@ -43,7 +43,8 @@ func (c *Call) RunRequests(ctx context.Context, r Requests) []error {
 		var senders sync.WaitGroup
 		places := make(chan struct{}, r.Parallel)
 		for _, request := range c.pack(open, &r, limits) {
-			if places <- struct{}{}; ctx.Err() != nil {
+			places <- struct{}{}
+			if ctx.Err() != nil {
 				break
 			}
 			senders.Go(func() {
@@ -66,16 +67,20 @@ func (c *Call) pack(open []int, r *Requests, limits []int) (requests [][]int) {
 		group, bytes := r.Describe(i)
 		into := filling[group]
 		fits := into != nil && len(requests[into.request]) < min(into.messages, limits[i]) && bytes <= into.bytes
-		if previous, follows := last[m.Key]; follows && m.HasKey() && (!r.Atomic || !fits || previous != into) {
+		previous, follows := last[m.Key]
+		keepsOrder := r.Atomic && fits && previous == into
+		if follows && m.HasKey() && !keepsOrder {
 			last[m.Key] = nil
 			continue
 		}
 		if !fits {
 			into = &room{len(requests), limits[i], r.Bytes}
-			filling[group], requests = into, append(requests, nil)
+			filling[group] = into
+			requests = append(requests, nil)
 		}
 		requests[into.request] = append(requests[into.request], i)
-		into.messages, into.bytes = min(into.messages, limits[i]), into.bytes-bytes
+		into.messages = min(into.messages, limits[i])
+		into.bytes -= bytes
 		if m.HasKey() {
 			last[m.Key] = into
 		}
