@@ -35,6 +35,11 @@ type sighting struct {
 	tried time.Time
 }
 
+// lagsBehind reports whether s has had no check yet, or still shows the identity that other had before.
+func (s sighting) lagsBehind(other sighting) bool {
+	return s.tried.IsZero() || s.identity == other.former && other.former != ""
+}
+
 // rivalWait is how long a member waits for the check of another entry that might lead to the same
 // outbox. It bounds the delay if that entry's server does not answer.
 const rivalWait = 5 * time.Second
@@ -75,12 +80,17 @@ func (c *claims) report(m *Member, began time.Time, found *dialect.Inspection, e
 		return
 	}
 	s := c.seen[m.name]
-	if s.tried = began; found != nil {
+	s.tried = began
+	if found != nil {
 		if s.since.IsZero() || s.identity != found.Identity {
 			c.release(m)
-			s.former, s.identity, s.since = s.identity, found.Identity, time.Now()
+			s.former = s.identity
+			s.identity = found.Identity
+			s.since = time.Now()
 		}
-		if s.checked, s.schema = began, ""; found.Version > 0 {
+		s.checked = began
+		s.schema = ""
+		if found.Version > 0 {
 			s.schema = found.Schema
 		}
 	}
@@ -98,7 +108,8 @@ func (c *claims) report(m *Member, began time.Time, found *dialect.Inspection, e
 func (c *claims) warn(m *Member, mine sighting) {
 	for _, e := range c.entries {
 		name := m.nameUnder(e)
-		if !m.warned && c.seen[name].schema == mine.schema && m.mayMeet(e) && e.narrower(m.source.Entry) {
+		mayBeSame := c.seen[name].schema == mine.schema && m.mayMeet(e)
+		if !m.warned && mayBeSame && e.narrower(m.source.Entry) {
 			m.warned = true
 			m.log.Warn("another entry may serve the same outbox: run `outbox migrate`, so that the relay can tell", "other", name)
 		}
@@ -111,15 +122,17 @@ func (c *claims) claim(m *Member, mine sighting, ready bool) error {
 	var doubt error
 	own, earlier := m.source.Entry, true
 	for _, e := range c.entries {
-		switch theirs := c.seen[m.nameUnder(e)]; {
+		theirs := c.seen[m.nameUnder(e)]
+		switch {
 		case e == own:
-			rivals, earlier = append(rivals, e), false
+			rivals = append(rivals, e)
+			earlier = false
 		case theirs.identity == mine.identity && mine.identity != "":
 			rivals = append(rivals, e)
 		case doubt != nil || !ready || !m.mayMeet(e):
 		case e.narrower(own):
 			doubt = m.doubt(e, mine, theirs)
-		case earlier && !own.narrower(e) && (theirs.tried.IsZero() || theirs.identity == mine.former && mine.former != ""):
+		case earlier && !own.narrower(e) && theirs.lagsBehind(mine):
 			doubt = m.doubt(e, mine, theirs)
 		}
 	}
@@ -135,7 +148,9 @@ func (c *claims) claim(m *Member, mine sighting, ready bool) error {
 			return ErrStarting
 		}
 		holder.setErr(servedAs(m.name))
-		if holder.with(func() { ready = !holder.delivering }); !ready {
+		var delivering bool
+		holder.with(func() { delivering = holder.delivering })
+		if delivering {
 			return ErrStarting
 		}
 	}
@@ -153,8 +168,8 @@ func (m *Member) nameUnder(e *Entry) string {
 
 // mayMeet reports whether e could lead to m's outbox, judging by its engine, prefix and schema.
 func (m *Member) mayMeet(e *Entry) bool {
-	return e.Dialect.Name() == m.source.Dialect.Name() && e.prefix() == m.source.prefix() &&
-		(e.Schema == "" || m.schema == "" || e.matches(m.schema))
+	schemaFits := e.Schema == "" || m.schema == "" || e.matches(m.schema)
+	return e.Dialect.Name() == m.source.Dialect.Name() && e.prefix() == m.source.prefix() && schemaFits
 }
 
 // doubt returns an error if m must wait for a check of e, which would win if both lead to one outbox.
@@ -167,10 +182,13 @@ func (m *Member) doubt(e *Entry, mine, theirs sighting) error {
 	}
 	shop, name := m.server.shop, m.nameUnder(e)
 	err := shop.inquire(e, name, mine.since, theirs.tried)
-	pending, narrower := errors.Is(err, ErrStarting), e.narrower(m.source.Entry)
+	pending := errors.Is(err, ErrStarting)
+	narrower := e.narrower(m.source.Entry)
 	likely := theirs.schema != "" || narrower && e.Schema != ""
-	switch _, served := m.bound(); {
-	case err == nil, !likely && (served || !pending || time.Since(mine.since) > rivalWait):
+	_, served := m.bound()
+	worthWaiting := !served && pending && time.Since(mine.since) <= rivalWait
+	switch {
+	case err == nil, !likely && !worthWaiting:
 		return nil
 	case !pending:
 		return fmt.Errorf("it may be the outbox %s, which cannot be checked: repair that entry, or remove it", name)
@@ -197,16 +215,21 @@ func (s *Shop) inquire(e *Entry, name string, since, tried time.Time) error {
 	}
 	srv.mu.Lock()
 	defer srv.mu.Unlock()
+	if m := srv.members[name]; m != nil {
+		cannotCheck := srv.err != nil || errors.Is(m.err, errLocked) || m.binding == nil
+		if cannotCheck || tried.After(since) {
+			return cmp.Or(m.status().Err, ErrStarting)
+		}
+		m.retryAt = time.Time{}
+		m.erred = true
+		return ErrStarting
+	}
 	i := slices.IndexFunc(srv.sources, func(src *source) bool { return src.Entry == e })
-	switch m := srv.members[name]; {
-	case m != nil && (srv.err != nil || tried.After(since) || errors.Is(m.err, errLocked) || m.binding == nil):
-		return cmp.Or(m.status().Err, ErrStarting)
-	case m != nil:
-		m.retryAt, m.erred = time.Time{}, true
+	switch {
 	case i < 0:
 	case srv.sources[i].searched.After(since):
 		return nil
-	case srv.sources[i].err != nil && !errors.Is(srv.sources[i].err, ErrNoMatch):
+	case srv.sources[i].unresolved():
 		return srv.sources[i].err
 	default:
 		srv.refind.ring()

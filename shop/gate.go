@@ -34,8 +34,8 @@ type share struct {
 	shut context.CancelFunc
 }
 
-// stalled reports whether the share has held a connection for d without progress. If so, it restarts that timer.
-func (s *share) stalled(d time.Duration) bool {
+// takeStall reports whether the share has held a connection for d without progress. If so, it restarts that timer.
+func (s *share) takeStall(d time.Duration) bool {
 	s.gate.mu.Lock()
 	defer s.gate.mu.Unlock()
 	if s.used == 0 || time.Since(s.moved) < d {

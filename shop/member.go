@@ -75,7 +75,8 @@ func newMember(s *server, src *source, name, schema string) *Member {
 			<-previous.done // the previous member may use the same owner name
 		}
 		defer s.shop.claims.leave(m)
-		if m.occupy() {
+		occupied := m.occupy()
+		if occupied {
 			defer s.shop.homes.Delete(m.home())
 			m.live(m.ctx)
 		}
@@ -153,7 +154,8 @@ func (m *Member) live(ctx context.Context) {
 	defer detach()
 	var b *binding
 	var err error
-	if m.cfg, err = m.source.relayFor(m.schema); err == nil {
+	m.cfg, err = m.source.relayFor(m.schema)
+	if err == nil {
 		m.cfg.Observer = relay.ObserverFunc(m.observe)
 		b, err = m.bind(m.source.Lanes)
 	}
@@ -234,8 +236,10 @@ func (m *Member) setErr(err error) {
 	m.share.setLocked(errors.Is(err, errLocked))
 	var before error
 	m.with(func() {
-		before, m.err = m.err, err
-		if m.failures++; err == nil {
+		before = m.err
+		m.err = err
+		m.failures++
+		if err == nil {
 			m.failures = 0
 		}
 		most := 5 * time.Second
@@ -244,7 +248,8 @@ func (m *Member) setErr(err error) {
 		}
 		m.retryAt = time.Now().Add(backoff.Ceiling(m.failures, time.Second, most))
 		if errors.Is(err, ErrStarting) { // the member waits for another entry's check
-			m.failures, m.retryAt = 0, time.Now().Add(min(time.Since(m.born)/4, time.Second))
+			m.failures = 0
+			m.retryAt = time.Now().Add(min(time.Since(m.born)/4, time.Second))
 			time.AfterFunc(time.Until(m.retryAt), m.server.woken.ring)
 		}
 		if before != nil {
@@ -260,10 +265,13 @@ func (m *Member) setErr(err error) {
 	}
 }
 
+// mayDeliver reports whether the outbox is served and the member has not been stopped. The caller holds the server's mu.
+func (m *Member) mayDeliver() bool { return m.err == nil && m.ctx.Err() == nil }
+
 // nudge makes the relay poll. The caller holds the server's mu.
 func (m *Member) nudge() {
 	switch {
-	case m.err != nil || m.ctx.Err() != nil:
+	case !m.mayDeliver():
 	case m.delivering:
 		m.again = true
 		m.binding.relay.Wake()
@@ -283,7 +291,10 @@ func (m *Member) deliver() {
 		case <-m.ctx.Done():
 		case slots <- struct{}{}:
 			var r *relay.Relay
-			m.with(func() { r, m.again = m.binding.relay, false })
+			m.with(func() {
+				r = m.binding.relay
+				m.again = false
+			})
 			began := time.Now()
 			refusal := r.Drain(m.ctx, func() bool { // only this goroutine uses the relay
 				gaveWay = len(slots) == cap(slots) && time.Since(began) >= m.cfg.Turn
@@ -296,7 +307,7 @@ func (m *Member) deliver() {
 			}
 		}
 		m.with(func() {
-			more = (m.again || gaveWay) && m.err == nil && m.ctx.Err() == nil
+			more = (m.again || gaveWay) && m.mayDeliver()
 			m.delivering = more
 		})
 	}

@@ -57,6 +57,9 @@ type source struct {
 	unsearched bool
 }
 
+// unresolved reports whether the first search for schemas has not ended yet, or the last one has failed.
+func (src *source) unresolved() bool { return src.err != nil && !errors.Is(src.err, ErrNoMatch) }
+
 // callTimeout bounds a call that has no other limit.
 const callTimeout = 15 * time.Second
 
@@ -71,9 +74,12 @@ func newServer(ctx context.Context, shop *Shop, entries []*Entry) *server {
 	s.ctx, s.stop = context.WithCancel(ctx)
 	size := min(shop.cfg.Connections, cmp.Or(s.db.Stats().MaxOpenConnections, shop.cfg.Connections))
 	if watcher, ok := s.dialect.(dialect.Watcher); ok && size >= 4 {
-		s.watcher, size = watcher, size-2 // reserve one connection for sweeps and one for the listener
+		s.watcher = watcher
+		size -= 2 // reserve one connection for sweeps and one for the listener
 	}
-	s.gate.size, s.chores.gate, s.purges.gate = size, &s.gate, &s.gate
+	s.gate.size = size
+	s.chores.gate = &s.gate
+	s.purges.gate = &s.gate
 	s.update(entries)
 	return s
 }
@@ -153,7 +159,10 @@ func (s *server) update(entries []*Entry) (leaving []chan struct{}) {
 func (s *server) recheck(added []*Entry) {
 	for _, m := range s.list() {
 		named := slices.ContainsFunc(added, func(e *Entry) bool { return e.DB != s.db && e.matches(m.schema) && e.narrower(m.source.Entry) })
-		m.with(func() { m.retryAt, m.erred = time.Time{}, m.erred || named })
+		m.with(func() {
+			m.retryAt = time.Time{}
+			m.erred = m.erred || named
+		})
 	}
 }
 
@@ -163,7 +172,8 @@ func (s *server) place(src *source, found []Entry) (leaving []chan struct{}) {
 	names := make(map[string]bool, len(found))
 	for i := range found {
 		e := &found[i]
-		if names[e.Name] = true; s.members[e.Name] == nil && s.ctx.Err() == nil {
+		names[e.Name] = true
+		if s.members[e.Name] == nil && s.ctx.Err() == nil {
 			s.members[e.Name] = newMember(s, src, e.Name, e.Schema)
 			s.relisten.ring()
 		}
@@ -181,7 +191,12 @@ func (s *server) place(src *source, found []Entry) (leaving []chan struct{}) {
 // find periodically searches for the schemas that match patterns, until ctx ends.
 func (s *server) find(ctx context.Context) {
 	own := share{gate: &s.gate}
-	for s.refind.ring(); pause(ctx, s.shop.cfg.FindEvery, s.refind); {
+	s.refind.ring()
+	for {
+		s.refind.wait(ctx, s.shop.cfg.FindEvery)
+		if ctx.Err() != nil {
+			return
+		}
 		s.mu.Lock()
 		sources := s.sources
 		s.mu.Unlock()
@@ -232,19 +247,23 @@ func (s *server) explain(ctx context.Context, src *source) {
 func (s *server) found(src *source, began time.Time, found []Entry, matched bool, err error) {
 	s.mu.Lock()
 	before := src.err
-	if src.err = err; err == nil && slices.Contains(s.sources, src) {
+	src.err = err
+	if err == nil && slices.Contains(s.sources, src) {
 		src.searched = began
-		if s.place(src, found); !matched {
+		s.place(src, found)
+		if !matched {
 			src.err = ErrNoMatch
 		}
 	}
 	s.mu.Unlock()
-	switch log := s.shop.cfg.Logger.With("outbox", src.Name); {
+	log := s.shop.cfg.Logger.With("outbox", src.Name)
+	failedBefore := before != nil && !errors.Is(before, ErrNoMatch) && !errors.Is(before, ErrStarting)
+	switch {
 	case err == nil && !matched:
 		if !errors.Is(before, ErrNoMatch) {
 			log.Warn("nothing to serve yet", "pattern", src.Schema, "error", ErrNoMatch)
 		}
-	case err != nil && (before == nil || errors.Is(before, ErrNoMatch) || errors.Is(before, ErrStarting)):
+	case err != nil && !failedBefore:
 		log.Error("schemas cannot be searched, will be tried again", "error", err)
 	case err == nil && before != nil:
 		log.Info("schemas were searched", "pattern", src.Schema, "found", len(found))
@@ -278,13 +297,14 @@ func (s *server) listen(ctx context.Context) {
 				if call.Err() != nil {
 					return
 				}
-				if failures++; failures == 1 {
+				failures++
+				if failures == 1 {
 					s.log().Warn("wake-ups are not heard, polling goes on", "error", err)
 				}
 				backoff.Sleep(call, backoff.Ceiling(failures, time.Second, 30*time.Second))
 			})
 		}
-		pause(call, forever, s.relisten)
+		s.relisten.wait(call, forever)
 		cancel()
 		listening.Wait()
 	}

@@ -170,7 +170,8 @@ func (s *Shop) all() []*server {
 // no I/O, so it suits [outbox.Outbox.OnWake].
 func (s *Shop) Wake(name string) (known bool) {
 	for _, srv := range s.all() {
-		known = srv.wake(name) || known
+		covered := srv.wake(name)
+		known = known || covered
 	}
 	return known
 }
@@ -252,12 +253,11 @@ func (b bell) ring() {
 	}
 }
 
-// pause waits for d or the bell, and reports whether ctx is still alive.
-func pause(ctx context.Context, d time.Duration, b bell) bool {
+// wait returns when the bell rings, d has passed or ctx ends.
+func (b bell) wait(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-time.After(d):
 	case <-b:
 	}
-	return ctx.Err() == nil
 }

@@ -28,7 +28,7 @@ func (s *server) drowsy(now time.Time) (until time.Time, after time.Duration, ok
 	defer s.mu.Unlock()
 	until = now.Add(forever)
 	for _, src := range s.sources {
-		if src.Sleep == 0 || src.err != nil && !errors.Is(src.err, ErrNoMatch) || src.unsearched {
+		if src.Sleep == 0 || src.unresolved() || src.unsearched {
 			return until, 0, false
 		}
 		after = max(after, src.Sleep)
@@ -44,19 +44,20 @@ func (s *server) settled() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.members {
-		if m.delivering || m.checking.running || m.counting.running || m.purging.running || m.announcing.running ||
-			m.err != nil && !errors.Is(m.err, outbox.ErrNotReady) {
+		mayRecover := m.err != nil && !errors.Is(m.err, outbox.ErrNotReady)
+		if m.delivering || m.choreRunning() || mayRecover {
 			return false
 		}
 	}
 	return true
 }
 
-// mayRest reports whether the database may sleep, and prepares the outboxes for it.
-func (s *server) mayRest(ctx context.Context) (n night, ok bool) {
+// prepareSleep prepares the outboxes for a sleep if the database may sleep, and reports whether it did.
+func (s *server) prepareSleep(ctx context.Context) (n night, ok bool) {
 	n.from = time.Now()
 	var after time.Duration
-	if n.until, after, ok = s.drowsy(n.from); !ok || !s.settled() {
+	n.until, after, ok = s.drowsy(n.from)
+	if !ok || !s.settled() {
 		return n, false
 	}
 	members := s.list()
@@ -98,7 +99,8 @@ func (m *Member) nextDue(ctx context.Context, soon time.Duration) time.Duration 
 			return 0
 		}
 		for i := range list {
-			due, after = min(due, list[i].DueIn.V), list[i].Pos
+			due = min(due, list[i].DueIn.V)
+			after = list[i].Pos
 		}
 		if len(list) < page {
 			break
@@ -137,7 +139,8 @@ func (s *server) sleep(ctx context.Context, n night) {
 	cancel()
 	s.mu.Lock()
 	asleep := s.active.Before(n.from)
-	if s.asleep = asleep; asleep && len(s.woken) > 0 {
+	s.asleep = asleep
+	if asleep && len(s.woken) > 0 {
 		<-s.woken // drop a signal from before the sleep
 	}
 	s.mu.Unlock()
@@ -150,7 +153,8 @@ func (s *server) sleep(ctx context.Context, n night) {
 	} else {
 		log.Info("database may sleep")
 	}
-	if pause(ctx, length, s.woken) {
+	s.woken.wait(ctx, length)
+	if ctx.Err() == nil {
 		s.rise()
 		log.Info("database is woken")
 	}

@@ -54,9 +54,10 @@ func (w *sweeper) run(ctx context.Context) night {
 			wait = 0
 		}
 		wait = min(max(2*wait, least, 10*took), most)
-		backoff.Sleep(ctx, min(took, most/10)) // pause at least this long, even under a flood of wake-ups
-		if pause(ctx, time.Until(began.Add(wait)), w.woken) && err == nil {
-			if n, ok := w.mayRest(ctx); ok {
+		backoff.Sleep(ctx, min(took, most/10)) // wait at least this long, even under a flood of wake-ups
+		w.woken.wait(ctx, time.Until(began.Add(wait)))
+		if ctx.Err() == nil && err == nil {
+			if n, ok := w.prepareSleep(ctx); ok {
 				return n
 			}
 		}
@@ -97,11 +98,16 @@ func (w *sweeper) report(ctx context.Context, err error) {
 	before := w.err
 	w.err = err
 	w.mu.Unlock()
-	if err != nil && (before == nil || w.dialect.Classify(before) != w.dialect.Classify(err) || time.Since(w.logged) >= time.Minute) {
+	if err == nil {
+		if before != nil {
+			w.log().Info("database is back")
+		}
+		return
+	}
+	changed := before == nil || w.dialect.Classify(before) != w.dialect.Classify(err)
+	if changed || time.Since(w.logged) >= time.Minute {
 		w.logged = time.Now()
 		w.log().Error("database does not answer, will be tried again", "error", err)
-	} else if err == nil && before != nil {
-		w.log().Info("database is back")
 	}
 }
 
@@ -122,7 +128,8 @@ func (w *sweeper) sweep(ctx context.Context, members []*Member, next time.Time) 
 	slices.SortFunc(outside, func(a, b *Member) int { return a.visited.Compare(b.visited) })
 	end := time.Now().Add(max(time.Until(next)/2, 50*time.Millisecond))
 	for _, m := range outside {
-		if m.visited = time.Now(); m.visited.After(end) && w.watch != nil {
+		m.visited = time.Now()
+		if m.visited.After(end) && w.watch != nil {
 			m.visited = time.Time{}
 			break
 		}
@@ -137,7 +144,11 @@ func (w *sweeper) unblock(ctx context.Context, members []*Member) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for _, m := range members {
-		if m.grouped && m.share.stalled(500*time.Millisecond) && w.watch.Locked(ctx, m.tables) {
+		if !m.grouped {
+			continue
+		}
+		stalled := m.share.takeStall(500 * time.Millisecond)
+		if stalled && w.watch.Locked(ctx, m.tables) {
 			m.setErr(errLocked)
 		}
 	}
@@ -159,7 +170,8 @@ func (w *sweeper) connect(ctx context.Context) (err error) {
 	if w.watch != nil {
 		return w.session.PingContext(ctx) // without groups, nothing else would notice a lost session
 	}
-	if w.session, err = w.db.Conn(ctx); err == nil {
+	w.session, err = w.db.Conn(ctx)
+	if err == nil {
 		w.watch, err = w.watcher.Watch(ctx, w.session)
 	}
 	return err
@@ -184,7 +196,7 @@ func (w *sweeper) prune() [][]*Member {
 	defer w.mu.Unlock()
 	for i := range w.groups {
 		w.groups[i] = slices.DeleteFunc(w.groups[i], func(m *Member) bool {
-			m.grouped = m.grouped && m.err == nil && m.ctx.Err() == nil && m.tables == m.binding.Tables()
+			m.grouped = m.grouped && m.mayDeliver() && m.tables == m.binding.Tables()
 			return !m.grouped
 		})
 	}
@@ -203,20 +215,24 @@ func (w *sweeper) look(ctx context.Context, group []*Member) error {
 	defer cancel()
 	began := time.Now()
 	work, err := w.watch.Look(call, tables)
-	switch {
-	case err == nil:
+	if err == nil {
 		polled := relay.Polled{Took: time.Since(began)}
 		for i, m := range group {
 			if slices.Contains(work, i) {
-				m.with(func() { m.stale(); m.nudge() })
+				m.with(func() {
+					m.stale()
+					m.nudge()
+				})
 			} else {
 				m.observer.Observe(polled)
 			}
 		}
 		return nil
-	case w.session.PingContext(call) != nil:
+	}
+	if pingErr := w.session.PingContext(call); pingErr != nil {
 		return err
-	case len(group) == 1:
+	}
+	if len(group) == 1 {
 		group[0].strike(err)
 		return nil
 	}
@@ -229,7 +245,8 @@ func (w *sweeper) look(ctx context.Context, group []*Member) error {
 // strike keeps a member out of the groups for a while.
 func (m *Member) strike(err error) {
 	m.strikes++
-	m.grouped, m.rejoinAt = false, time.Now().Add(backoff.Ceiling(m.strikes, time.Second, time.Minute))
+	m.grouped = false
+	m.rejoinAt = time.Now().Add(backoff.Ceiling(m.strikes, time.Second, time.Minute))
 	m.log.Debug("outbox is watched alone", "error", err)
 }
 
@@ -240,12 +257,20 @@ func (w *sweeper) visit(ctx context.Context, m *Member) {
 	defer cancel()
 	var served, waits bool
 	m.with(func() {
-		m.tables, served = m.binding.Tables(), m.err == nil
+		m.tables = m.binding.Tables()
+		served = m.err == nil
 		waits = m.checking.running || time.Now().Before(m.retryAt)
 	})
+	if !served && waits {
+		return
+	}
+	if served && w.watch != nil {
+		joined := w.join(ctx, m)
+		if joined {
+			return
+		}
+	}
 	switch {
-	case !served && waits:
-	case served && w.watch != nil && w.join(ctx, m):
 	case w.watch != nil && w.watch.Locked(ctx, m.tables):
 		m.setErr(errLocked)
 	case served:
@@ -270,7 +295,8 @@ func (w *sweeper) join(ctx context.Context, m *Member) bool {
 	}
 	i := slices.IndexFunc(w.groups, func(group []*Member) bool { return len(group) < dialect.MaxLook })
 	if i < 0 {
-		i, w.groups = len(w.groups), append(w.groups, nil)
+		i = len(w.groups)
+		w.groups = append(w.groups, nil)
 	}
 	w.groups[i] = append(w.groups[i], m)
 	m.grouped, m.strikes = true, 0

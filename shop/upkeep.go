@@ -35,7 +35,15 @@ type chore struct {
 
 func (c *chore) older(d time.Duration) bool { return time.Since(c.last) >= d }
 
-func (u *upkeep) stale() { u.checking.stale, u.counting.stale, u.purging.stale = true, true, true }
+func (u *upkeep) stale() {
+	u.checking.stale = true
+	u.counting.stale = true
+	u.purging.stale = true
+}
+
+func (u *upkeep) choreRunning() bool {
+	return u.checking.running || u.counting.running || u.purging.running || u.announcing.running
+}
 
 // lastUpkeep records when the server last checked, purged and counted an idle outbox. Pacing these
 // jobs per server keeps their cost from growing with the number of outboxes.
@@ -70,7 +78,9 @@ func (w *sweeper) plan(members []*Member) {
 			m.revisited = time.Now()
 			m.nudge()
 		}
-		if m.erred && m.checking.older(time.Second) || m.checking.stale && m.checking.older(max(checkEvery, stretch)) {
+		dueAfterError := m.erred && m.checking.older(time.Second)
+		dueAfterWork := m.checking.stale && m.checking.older(max(checkEvery, stretch))
+		if dueAfterError || dueAfterWork {
 			m.start(&m.checking, m.check)
 		}
 		if m.purging.stale && m.purging.older(max(m.cfg.PurgeEvery, stretch)) {
@@ -121,8 +131,12 @@ func (m *Member) start(c *chore, job func(context.Context, *binding)) {
 	if c.running || m.ctx.Err() != nil {
 		return
 	}
-	c.running, c.stale, c.last = true, false, time.Now()
-	b, share, limit := m.binding, &m.server.chores, callTimeout
+	c.running = true
+	c.stale = false
+	c.last = time.Now()
+	b := m.binding
+	share := &m.server.chores
+	limit := callTimeout
 	if c == &m.purging {
 		share, limit = &m.server.purges, callTimeout+m.cfg.PurgeEvery
 	}
@@ -190,10 +204,15 @@ func (m *Member) count(ctx context.Context, b *binding) {
 	}
 	m.with(func() {
 		m.explained = explained
-		if m.stats, m.waits, m.controls, m.obedience = &stats, waits, controls, obedience; err != nil {
+		m.waits = waits
+		m.controls = controls
+		m.obedience = obedience
+		m.stats = &stats
+		if err != nil {
 			m.stats = nil
 		}
 		// These counts can change while this relay does nothing, so count again soon.
-		m.counting.stale = m.counting.stale || stats.Ready > 0 || len(waits) > 0 || stats.LanesHeld > 0 || len(controls) > 0
+		mayChange := stats.Ready > 0 || len(waits) > 0 || stats.LanesHeld > 0 || len(controls) > 0
+		m.counting.stale = m.counting.stale || mayChange
 	})
 }
