@@ -20,7 +20,8 @@ func WatchReceiver(r *receive.Receiver, cfg Config) (stop func() error, err erro
 	if r == nil {
 		return nil, fmt.Errorf("watch receiver: %w: receiver is required", outbox.ErrInvalid)
 	}
-	if cfg, err = cfg.withDefaults(); err != nil {
+	cfg, err = cfg.withDefaults()
+	if err != nil {
 		return nil, fmt.Errorf("watch receiver: %w", err)
 	}
 	m := cfg.meter()

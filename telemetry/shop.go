@@ -12,7 +12,8 @@ import (
 // WatchShop reports which outboxes are served and which sleep, until stop is called. Pass it
 // [shop.Shop.Status]. It sends no statement.
 func WatchShop(status func() []shop.Status, cfg Config) (stop func() error, err error) {
-	if cfg, err = cfg.withDefaults(); err != nil {
+	cfg, err = cfg.withDefaults()
+	if err != nil {
 		return nil, fmt.Errorf("watch shop: %w", err)
 	}
 	m := cfg.meter()

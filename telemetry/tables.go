@@ -153,7 +153,8 @@ func (t *tables) read(ctx context.Context) (reading, error) {
 
 func (t *tables) count(ctx context.Context) (r reading, err error) {
 	s, _, err := t.size.Stats(ctx, t.outbox.Store(), t.outbox.DB(), t.cfg.StatsLimit)
-	if r.stats = &s; err == nil {
+	r.stats = &s
+	if err == nil {
 		r.waits, err = t.outbox.Waits(ctx)
 	}
 	if err == nil {
