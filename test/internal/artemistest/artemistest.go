@@ -123,11 +123,13 @@ func (s *Server) with(ctx context.Context, f func(context.Context, *admin) error
 		if err != nil {
 			return err
 		}
-		if s.admin.requests, err = session.NewSender(ctx, "activemq.management", nil); err != nil {
+		s.admin.requests, err = session.NewSender(ctx, "activemq.management", nil)
+		if err != nil {
 			return err
 		}
 		options := &amqp.ReceiverOptions{DynamicAddress: true, RequestedSenderSettleMode: amqp.SenderSettleModeSettled.Ptr()}
-		if s.admin.answers, err = session.NewReceiver(ctx, "", options); err != nil {
+		s.admin.answers, err = session.NewReceiver(ctx, "", options)
+		if err != nil {
 			return err
 		}
 	}
@@ -195,7 +197,8 @@ func (s *Server) Browse(ctx context.Context, queue string) (all []*amqp.Message,
 		})
 		for err == nil && len(all) < n {
 			var m *amqp.Message
-			if m, err = browser.Receive(ctx, nil); err == nil {
+			m, err = browser.Receive(ctx, nil)
+			if err == nil {
 				all = append(all, m)
 			}
 		}

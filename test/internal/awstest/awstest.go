@@ -79,7 +79,8 @@ func isFIFO(name string) bool { return strings.HasSuffix(name, ".fifo") }
 // CreateQueue creates a queue. Its name decides whether it is FIFO.
 func (c Client) CreateQueue(ctx context.Context, name string, attributes map[string]string) error {
 	all := make(map[string]string)
-	if maps.Copy(all, attributes); isFIFO(name) {
+	maps.Copy(all, attributes)
+	if isFIFO(name) {
 		all["FifoQueue"] = "true"
 	}
 	_, err := c.SQS.CreateQueue(ctx, &sqs.CreateQueueInput{QueueName: &name, Attributes: all})

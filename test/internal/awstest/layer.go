@@ -113,7 +113,8 @@ func (l *layer) serveSQS(w http.ResponseWriter, r *http.Request, request Request
 	var answer any
 	err := json.Unmarshal(body, &common)
 	request.Name = path.Base(common.QueueURL + common.QueueName)
-	switch refused := l.fault(request); {
+	refused := l.fault(request)
+	switch {
 	case err != nil:
 	case refused != nil:
 		err = refused
@@ -151,7 +152,8 @@ func (l *layer) serveSNS(w http.ResponseWriter, r *http.Request, request Request
 	var answer any
 	form, err := url.ParseQuery(string(body))
 	request.Action, request.Name = form.Get("Action"), last(form.Get("TopicArn"))
-	switch refused := l.fault(request); {
+	refused := l.fault(request)
+	switch {
 	case err != nil:
 	case refused != nil:
 		err = refused
@@ -184,7 +186,8 @@ var errUnchecked = refuse("InvalidAction", "The strict layer checks only batches
 func (l *layer) pass(w http.ResponseWriter, r *http.Request, note func()) {
 	answer := httptest.NewRecorder()
 	l.turn.Lock()
-	if l.proxy.ServeHTTP(answer, r.WithContext(context.WithoutCancel(r.Context()))); answer.Code == http.StatusOK {
+	l.proxy.ServeHTTP(answer, r.WithContext(context.WithoutCancel(r.Context())))
+	if answer.Code == http.StatusOK {
 		l.with(note)
 	}
 	l.turn.Unlock()

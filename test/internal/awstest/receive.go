@@ -46,8 +46,12 @@ func (l *layer) receive(ctx context.Context, name string, body []byte) (any, err
 	}
 	for end := after(request.WaitTimeSeconds); ; {
 		messages, err := l.take(ctx, name, request)
-		if err != nil || len(messages) > 0 || time.Now().After(end) || !backoff.Sleep(ctx, 20*time.Millisecond) {
-			return map[string]any{"Messages": messages}, err
+		answer := map[string]any{"Messages": messages}
+		if err != nil || len(messages) > 0 || time.Now().After(end) {
+			return answer, err
+		}
+		if !backoff.Sleep(ctx, 20*time.Millisecond) {
+			return answer, nil
 		}
 	}
 }
@@ -143,7 +147,8 @@ func (l *layer) remove(ctx context.Context, name string, body []byte) (o outcome
 			valid = append(valid, e)
 		}
 	})
-	if request.Entries = valid; len(valid) == 0 {
+	request.Entries = valid
+	if len(valid) == 0 {
 		return o, nil
 	}
 	l.turn.Lock()

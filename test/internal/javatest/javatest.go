@@ -39,7 +39,9 @@ func (c Command) Run(ctx context.Context, name string, args ...string) (string, 
 	defer cancel()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, name, args...) //nolint:gosec // the test names the program
-	cmd.Dir, cmd.Stdin, cmd.Stderr = c.Dir, strings.NewReader(c.Stdin), &stderr
+	cmd.Dir = c.Dir
+	cmd.Stdin = strings.NewReader(c.Stdin)
+	cmd.Stderr = &stderr
 	// The locale decides how Java 17 reads arguments and writes text. The options make it start fast.
 	cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8",
 		"JAVA_TOOL_OPTIONS="+os.Getenv("JAVA_TOOL_OPTIONS")+" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData")

@@ -18,7 +18,9 @@ func CreateTopic(ctx context.Context, k *kgo.Client, name string, partitions int
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = 30_000
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, -1
+	t.Topic = name
+	t.NumPartitions = partitions
+	t.ReplicationFactor = -1
 	for name, value := range config {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(value)})
 	}

@@ -65,7 +65,8 @@ func Emulator(tb testing.TB) Endpoint {
 func (e Endpoint) Do(ctx context.Context, method, path string, request, result any) (err error) {
 	var body []byte
 	if request != nil {
-		if body, err = json.Marshal(request); err != nil {
+		body, err = json.Marshal(request)
+		if err != nil {
 			return err
 		}
 	}

@@ -35,7 +35,8 @@ func judge(path string, body []byte) *Refusal {
 	}
 	size := 0
 	for _, m := range request.Messages {
-		switch size += len(m.Data) + len(m.OrderingKey); {
+		size += len(m.Data) + len(m.OrderingKey)
+		switch {
 		case m.OrderingKey != request.Messages[0].OrderingKey:
 			return &Refusal{http.StatusBadRequest, "FAILED_PRECONDITION", "the request has several ordering keys"}
 		case len(m.OrderingKey) > 1024:
@@ -44,7 +45,8 @@ func judge(path string, body []byte) *Refusal {
 			return invalid("a message has %d attributes", len(m.Attributes))
 		}
 		for name, value := range m.Attributes {
-			switch size += len(name) + len(value); {
+			size += len(name) + len(value)
+			switch {
 			case name == "", len(name) > 256, strings.HasPrefix(strings.ToLower(name), "goog"):
 				return invalid("an attribute has the name %q", name)
 			case len(value) > 1024:

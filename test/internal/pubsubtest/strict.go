@@ -130,7 +130,8 @@ func (s *Strict) refusal(r *http.Request, body []byte) *Refusal {
 func (s *Strict) notePull(ctx context.Context, subscription string, answer []byte) {
 	var p pulled
 	_ = json.Unmarshal(answer, &p) // an error has no messages
-	if s.Deliveries.Add(int64(len(p.ReceivedMessages))); ctx.Err() != nil && len(p.ReceivedMessages) > 0 {
+	s.Deliveries.Add(int64(len(p.ReceivedMessages)))
+	if ctx.Err() != nil && len(p.ReceivedMessages) > 0 {
 		body, _ := json.Marshal(map[string]any{"ackIds": p.ackIDs(), "ackDeadlineSeconds": 1})
 		_, _, _ = s.emulator.exchange(context.WithoutCancel(ctx), http.MethodPost, subscription+":modifyAckDeadline", body)
 	}
