@@ -122,7 +122,9 @@ func (e *Envelope) Open(ctx context.Context, m outbox.Message) (outbox.Message, 
 	for _, name := range []string{headerKeyID, headerDataKey, headerContentType} {
 		delete(headers, name)
 	}
-	m.Payload, m.ContentType, m.Headers = payload, contentType, headers
+	m.Payload = payload
+	m.ContentType = contentType
+	m.Headers = headers
 	return m, nil
 }
 
@@ -178,7 +180,8 @@ func (e *Envelope) unwrapped(ctx context.Context, keyID string, wrapped []byte) 
 	if err != nil {
 		return nil, fmt.Errorf("encryption: unwrap a data key with key %q: %w", keyID, err)
 	}
-	if aead, err = newAEAD(plain); err != nil {
+	aead, err = newAEAD(plain)
+	if err != nil {
 		return nil, err
 	}
 	e.mu.Lock()

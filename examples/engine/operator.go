@@ -223,7 +223,8 @@ func (s *store) chooseReplay(ctx context.Context, tx *sql.Tx, filter dialect.Fil
 	if _, err := query(ctx, tx, func(rows *sql.Rows) (_ struct{}, err error) {
 		var passed bool
 		err = rows.Scan(&at.DoneAt, &at.Pos, &passed)
-		if read++; !passed {
+		read++
+		if !passed {
 			positions = append(positions, at.Pos)
 		}
 		return struct{}{}, err

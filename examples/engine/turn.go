@@ -117,7 +117,8 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 		if _, err := tx.ExecContext(ctx, s.sql.surfaceTwins, positions); err != nil {
 			return err
 		}
-		if moved, err = affected(tx.ExecContext(ctx, s.sql.surfaceReady, positions)); err != nil {
+		moved, err = affected(tx.ExecContext(ctx, s.sql.surfaceReady, positions))
+		if err != nil {
 			return err
 		}
 		_, err = tx.ExecContext(ctx, s.sql.surfaceGone, positions)

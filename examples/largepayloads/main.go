@@ -73,7 +73,8 @@ func run(ctx context.Context, dir string, w io.Writer) (err error) {
 		errs := make([]error, len(messages))
 		for i, m := range messages {
 			var payload []byte
-			if payload, errs[i] = store.Get(m.Message); errs[i] == nil {
+			payload, errs[i] = store.Get(m.Message)
+			if errs[i] == nil {
 				_, errs[i] = fmt.Fprintf(w, "the broker has %d bytes, and the consumer reads %d\n", len(m.Payload), len(payload))
 			}
 		}

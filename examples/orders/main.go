@@ -55,7 +55,8 @@ func run(ctx context.Context, path string, n int) error {
 	// change runs a statement that returns an order's id, and enqueues the event in the same transaction.
 	change := func(ctx context.Context, tx *sql.Tx, e outbox.Event[int], statement string, args ...any) (err error) {
 		var id int
-		if err = tx.QueryRowContext(ctx, statement, args...).Scan(&id); err == nil {
+		err = tx.QueryRowContext(ctx, statement, args...).Scan(&id)
+		if err == nil {
 			_, err = e.Enqueue(ctx, work.Outbox(), tx, "order-"+strconv.Itoa(id), id)
 		}
 		return err

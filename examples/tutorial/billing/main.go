@@ -25,7 +25,8 @@ import (
 var limit = flag.Int("limit", 1000, "the largest order, in `cents`")
 
 func main() {
-	if flag.Parse(); flag.NArg() != 1 {
+	flag.Parse()
+	if flag.NArg() != 1 {
 		log.Fatal("usage: billing [-limit CENTS] NATS-URL")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
