@@ -42,7 +42,8 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 	p.mu.Unlock()
 	errs := make([]error, len(messages))
 	for i, m := range messages {
-		if errs[i] = ctx.Err(); errs[i] != nil {
+		errs[i] = ctx.Err()
+		if errs[i] != nil {
 			continue
 		}
 		if decide != nil {
@@ -65,7 +66,8 @@ func (p *Publisher) take(m relay.Message) error {
 		f := &p.failing[0]
 		err = f.err
 		accept := f.accept
-		if f.n--; f.n == 0 {
+		f.n--
+		if f.n == 0 {
 			p.failing = p.failing[1:]
 		}
 		if !accept {
@@ -174,7 +176,10 @@ func (p *Publisher) Wait(ctx context.Context, n int) ([]relay.Message, error) {
 func (p *Publisher) Reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.accepted, p.attempts, p.failing, p.decide = nil, 0, nil, nil
+	p.accepted = nil
+	p.attempts = 0
+	p.failing = nil
+	p.decide = nil
 }
 
 // clone copies a message, so that it may be kept after the call.
