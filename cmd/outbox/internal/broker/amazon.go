@@ -51,7 +51,8 @@ func (b *brokerURL) amazonStandard(one string) bool {
 		return !b.boolean("fifo", true)
 	}
 	fifo := strings.HasSuffix(b.options[one], ".fifo")
-	if b.boolean("fifo", fifo) != fifo {
+	asked := b.boolean("fifo", fifo)
+	if asked != fifo {
 		b.failf("option fifo contradicts the %s's name, which ends in .fifo only if it is FIFO: leave the option out", one)
 	}
 	return !fifo
@@ -69,13 +70,16 @@ func amazonDestination(one string, name func(topic string, standard bool) string
 // amazonConfig returns the SDK's configuration for the URL's server. It gets credentials only when a request needs them.
 func (b *brokerURL) amazonConfig() aws.Config {
 	scheme, tls := "https", b.tls()
-	if !b.boolean("tls", true) {
-		if scheme = "http"; tls != nil {
+	encrypted := b.boolean("tls", true)
+	if !encrypted {
+		scheme = "http"
+		if tls != nil {
 			b.failf("options ca, cert and key are for TLS: leave out tls=false")
 		}
 	}
 	endpoint, err := url.Parse(scheme + "://" + b.servers)
-	if err != nil || endpoint.Host != b.servers || endpoint.Hostname() == "" || strings.Contains(b.servers, ",") {
+	namesHost := err == nil && endpoint.Host == b.servers && endpoint.Hostname() != ""
+	if !namesHost || strings.Contains(b.servers, ",") {
 		b.failf("the server cannot be used: name one, as in %s.eu-west-1.amazonaws.com", b.scheme)
 	}
 	if b.err != nil {
@@ -92,11 +96,13 @@ func (b *brokerURL) amazonConfig() aws.Config {
 	if err != nil {
 		b.failf("%w", err)
 	}
-	if cfg.Region = cmp.Or(region, cfg.Region); cfg.Region == "" {
+	cfg.Region = cmp.Or(region, cfg.Region)
+	if cfg.Region == "" {
 		b.failf("the region is unknown: add the option region, or set AWS_REGION")
 	}
-	// Without the sources, no variable or profile can replace the URL's server.
-	cfg.BaseEndpoint, cfg.ConfigSources, cfg.Credentials = new(endpoint.String()), nil, rereading(cfg.Credentials, region)
+	cfg.BaseEndpoint = new(endpoint.String())
+	cfg.ConfigSources = nil // so that no variable or profile can replace the URL's server
+	cfg.Credentials = rereading(cfg.Credentials, region)
 	if tls != nil {
 		client, ok := cfg.HTTPClient.(*awshttp.BuildableClient)
 		if !ok {

@@ -23,7 +23,8 @@ var amqp1Names = optionNames{
 
 // openAMQP1 returns an AMQP 1.0 publisher. docs/publishers/amqp1.md lists the options.
 func openAMQP1(b *brokerURL, source string) (relay.Publisher, error) {
-	if b.parsePath(b.known(amqp1Names)...) != "" {
+	path := b.parsePath(b.known(amqp1Names)...)
+	if path != "" {
 		b.failf("the url has a path: name the queue in the option address, or use prefix")
 	}
 	cfg, options := amqp1Config(b, source), amqp.ConnOptions{TLSConfig: b.tlsUnless("amqp1"), SASLType: amqp1Login(b)}
@@ -49,7 +50,8 @@ func amqp1Config(b *brokerURL, source string) amqp1.Config {
 
 // amqp1Login returns the login method, or nil for an anonymous login.
 func amqp1Login(b *brokerURL) amqp.SASLType {
-	switch access, how := b.access("OUTBOX_AMQP1"), b.options["sasl"]; {
+	access := b.access("OUTBOX_AMQP1")
+	switch how := b.options["sasl"]; {
 	case how == "external" && !b.has("cert"):
 		b.failf("sasl=external needs a client certificate: give the options cert and key")
 	case how == "external":

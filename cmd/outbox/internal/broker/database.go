@@ -61,11 +61,13 @@ func openDatabase(b *brokerURL, dsn string) (_ relay.Publisher, err error) {
 		dsn, query = dsn[:i], dsn[i+1:]
 	}
 	d := &direct{server: database.Server{DSN: dsn}}
-	if d.server.Engine, err = database.EngineOf(dsn); err != nil {
+	d.server.Engine, err = database.EngineOf(dsn)
+	if err != nil {
 		return nil, err
 	}
 	b.scheme = d.server.Engine.Name
-	if b.parseOptions(query, "max_backlog", "max_payload", "prefix", "schema"); b.err != nil { // the error may quote a part of the password
+	b.parseOptions(query, "max_backlog", "max_payload", "prefix", "schema")
+	if b.err != nil { // the error may quote a part of the password
 		return nil, fmt.Errorf("%s: what follows the # is wrong: give prefix, schema, max_backlog and max_payload at most once, "+
 			"as in #prefix=billing&schema=app, and percent-encode any other #", b.scheme)
 	}
@@ -77,7 +79,8 @@ func openDatabase(b *brokerURL, dsn string) (_ relay.Publisher, err error) {
 	if b.err != nil {
 		return nil, b.err
 	}
-	if _, err = d.server.Engine.Path(dsn); err == nil {
+	_, err = d.server.Engine.Path(dsn)
+	if err == nil {
 		d.server.DB, err = d.server.Engine.Open(dsn)
 	}
 	if err != nil {
@@ -122,7 +125,8 @@ func From(publisher relay.Publisher, origin Origin) (relay.Publisher, error) {
 	}
 	r := &route{direct: d, origin: origin}
 	own, ok := r.suspect(d.tables.Schema)
-	if ok && own.Schema == d.tables.Schema && cmp.Or(own.Prefix, outbox.DefaultPrefix) == cmp.Or(d.tables.Prefix, outbox.DefaultPrefix) && origin.Server.DSN == d.server.DSN {
+	sameTables := own.Schema == d.tables.Schema && cmp.Or(own.Prefix, outbox.DefaultPrefix) == cmp.Or(d.tables.Prefix, outbox.DefaultPrefix)
+	if ok && sameTables && origin.Server.DSN == d.server.DSN {
 		return nil, ErrItself
 	}
 	return r, nil

@@ -59,7 +59,8 @@ var kafkaCodecs = map[string]kgo.CompressionCodec{
 func kafkaClient(b *brokerURL) (options []kgo.Opt) {
 	config, how := b.tls(), b.options["sasl"]
 	// An eavesdropper could replay an OAuth or IAM login, so these logins use TLS by default.
-	switch encrypted := b.boolean("tls", config != nil || how == saslOAuth || how == saslIAM); {
+	encrypted := b.boolean("tls", config != nil || how == saslOAuth || how == saslIAM)
+	switch {
 	case encrypted:
 		options = append(options, kgo.DialTLSConfig(cmp.Or(config, &tls.Config{MinVersion: tls.VersionTLS12})))
 	case config != nil:

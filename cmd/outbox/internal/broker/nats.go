@@ -50,7 +50,9 @@ func natsSource(b *brokerURL, s *Source) (receive.Source, error) {
 	if cfg.Stream == "" && len(cfg.Subjects) == 0 {
 		b.failf("options stream and subjects are missing: add one, as in ?stream=ORDERS")
 	}
-	s.servers, s.group, s.reads = b.servers+"/"+cfg.Domain, cfg.Durable, b.list("stream")
+	s.servers = b.servers + "/" + cfg.Domain
+	s.group = cfg.Durable
+	s.reads = b.list("stream")
 	options := natsOptions(b)
 	if b.err != nil {
 		return nil, b.err
@@ -81,7 +83,8 @@ func natsOptions(b *brokerURL) []natsgo.Option {
 		}
 		options = append(options, natsgo.CustomInboxPrefix(prefix))
 	}
-	if roots, pair := b.tlsFiles(); roots.read != nil || pair.read != nil {
+	roots, pair := b.tlsFiles()
+	if roots.read != nil || pair.read != nil {
 		options = append(options, natsgo.ClientTLSConfig(pair.read, roots.read))
 	}
 	return options
@@ -90,7 +93,8 @@ func natsOptions(b *brokerURL) []natsgo.Option {
 // natsLogin returns the options for logging in. Files are read at every connection. If one cannot be
 // read, the server refuses the login and the client tries again.
 func natsLogin(b *brokerURL) natsgo.Option {
-	switch access := b.access("OUTBOX_NATS"); {
+	access := b.access("OUTBOX_NATS")
+	switch {
 	case b.has("creds"):
 		return natsSigner(b, "creds")
 	case b.has("nkey"):

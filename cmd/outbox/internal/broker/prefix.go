@@ -27,7 +27,8 @@ func CutSchemaPrefix(publish string) (shared, rest string) {
 func WithPrefix(publish, prefix string) string {
 	base, _, _ := strings.Cut(publish, "?")
 	options := OptionsOf(publish)
-	if options.Del("prefix"); prefix != "" {
+	options.Del("prefix")
+	if prefix != "" {
 		options.Set("prefix", prefix)
 	}
 	// Keep the placeholder unescaped, so that opening the publisher still detects it in other options.

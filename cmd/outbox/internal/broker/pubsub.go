@@ -52,7 +52,8 @@ func pubsubProject(b *brokerURL) (client *http.Client, endpoint, project string)
 	case strings.Contains(b.options["topic"]+b.options["prefix"]+b.options["subscription"], "/"):
 		b.failf("a topic or subscription has a slash: give only its name, without projects/PROJECT/")
 	}
-	if !b.boolean("tls", true) {
+	encrypted := b.boolean("tls", true)
+	if !encrypted {
 		if b.has("credentials_file") || b.tls() != nil {
 			b.failf("tls=false is for emulators, and sends no login: leave it out, or the options credentials_file, ca, cert and key")
 		}

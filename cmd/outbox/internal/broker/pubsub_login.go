@@ -49,14 +49,20 @@ func newGoogleLogin(b *brokerURL, transport *http.Transport) *googleLogin {
 	if path := cmp.Or(b.options["credentials_file"], b.process.Getenv(googleVariable)); path != "" {
 		l.file = renew(b, what, func() (string, error) {
 			text, err := secret.ReadFile(path)
-			var credentials struct{ Type string }
-			if err == nil && (json.Unmarshal([]byte(text), &credentials) != nil || credentials.Type == "") {
+			if err == nil && !isGoogleCredentials(text) {
 				err = errors.New("the file holds no credentials: give the JSON file of a service account or of workload identity federation")
 			}
 			return text, err
 		}, path).read
 	}
 	return l
+}
+
+// isGoogleCredentials reports whether text is JSON that names a type of credentials.
+func isGoogleCredentials(text string) bool {
+	var credentials struct{ Type string }
+	err := json.Unmarshal([]byte(text), &credentials)
+	return err == nil && credentials.Type != ""
 }
 
 // RoundTrip implements [http.RoundTripper]. It drops a token that the server refuses.
@@ -95,7 +101,8 @@ func (l *googleLogin) await(ctx context.Context) (*oauth2.Token, error) {
 		case <-running:
 		case <-ctx.Done():
 		}
-		if l.mu.Lock(); ctx.Err() != nil {
+		l.mu.Lock()
+		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -119,7 +126,9 @@ func (l *googleLogin) renew(ctx context.Context) {
 		l.token = token
 	}
 	close(l.running)
-	l.err, l.ended, l.running = err, time.Now(), nil
+	l.err = err
+	l.ended = time.Now()
+	l.running = nil
 }
 
 func (l *googleLogin) login(ctx context.Context) (*oauth2.Token, error) {

@@ -87,7 +87,8 @@ func rabbitClient(b *brokerURL) amqp.Config {
 
 // rabbitLogin returns the login method, or nil for the default guest user.
 func rabbitLogin(b *brokerURL) []amqp.Authentication {
-	switch access, how := b.access("OUTBOX_RABBITMQ"), b.options["sasl"]; {
+	access := b.access("OUTBOX_RABBITMQ")
+	switch how := b.options["sasl"]; {
 	case how == "external":
 		return []amqp.Authentication{&amqp.ExternalAuth{}}
 	case how != "" && how != "plain":

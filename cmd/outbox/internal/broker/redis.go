@@ -38,7 +38,8 @@ func openRedis(b *brokerURL, source string) (relay.Publisher, error) {
 		MissingGrace: b.duration("missing_grace"), ReplicaTimeout: b.duration("replica_timeout"),
 		NoCreate: !b.boolean("create", true), NoDeduplicate: !b.boolean("deduplicate", true), MaxLen: int64(b.number("maxlen")),
 	}
-	switch options := redisServers(b, path); {
+	options := redisServers(b, path)
+	switch {
 	case b.err != nil:
 		return nil, b.err
 	case options.MasterName != "":
@@ -98,14 +99,17 @@ func redisClient(b *brokerURL, database string) *goredis.UniversalOptions {
 		options.Addrs = append(options.Addrs, withPort(server, port))
 	}
 	var err error
-	if options.DB, err = strconv.Atoi(cmp.Or(database, "0")); err != nil || options.DB < 0 {
+	options.DB, err = strconv.Atoi(cmp.Or(database, "0"))
+	if err != nil || options.DB < 0 {
 		b.failf("the path is not a database number")
 	}
 	options.SentinelPassword = b.secret("sentinel_password_file", "").first
-	if options.TLSConfig = b.tlsUnless("redis"); b.scheme == "rediss" && options.TLSConfig == nil {
+	options.TLSConfig = b.tlsUnless("redis")
+	if b.scheme == "rediss" && options.TLSConfig == nil {
 		options.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	if access := b.access("OUTBOX_REDIS"); access.hasPassword {
+	access := b.access("OUTBOX_REDIS")
+	if access.hasPassword {
 		options.CredentialsProviderContext = func(context.Context) (string, string, error) {
 			password, err := access.read()
 			return access.user, password, err

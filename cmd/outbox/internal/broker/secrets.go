@@ -24,12 +24,14 @@ func renew[T any](b *brokerURL, what string, read func() (T, error), files ...st
 		return r
 	}
 	fresh := func() (value T, err error) {
-		if value, err = read(); err != nil {
+		value, err = read()
+		if err != nil {
 			err = fmt.Errorf("%s: %s: %w", b.scheme, what, err)
 		}
 		return value, err
 	}
-	if r.first, b.err = fresh(); !slices.ContainsFunc(files, func(name string) bool { return !secret.Rereadable(name) }) {
+	r.first, b.err = fresh()
+	if !slices.ContainsFunc(files, func(name string) bool { return !secret.Rereadable(name) }) {
 		r.read = fresh
 	}
 	return r

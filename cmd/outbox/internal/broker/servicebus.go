@@ -105,9 +105,13 @@ func parseConnectionString(text, namespace string) (amqp1.TokenFunc, error) {
 		name, value, _ := strings.Cut(field, "=")
 		fields[strings.ToLower(strings.TrimSpace(name))] = strings.TrimSpace(value)
 	}
-	policy, key, signature := fields["sharedaccesskeyname"], fields["sharedaccesskey"], fields["sharedaccesssignature"]
-	switch endpoint, err := url.Parse(fields["endpoint"]); {
-	case err != nil || endpoint.Host == "" || signature == "" && (policy == "" || key == ""):
+	policy := fields["sharedaccesskeyname"]
+	key := fields["sharedaccesskey"]
+	signature := fields["sharedaccesssignature"]
+	hasLogin := signature != "" || policy != "" && key != ""
+	endpoint, err := url.Parse(fields["endpoint"])
+	switch {
+	case err != nil || endpoint.Host == "" || !hasLogin:
 		return nil, errors.New("the connection string cannot be read: write it as Endpoint=sb://HOST/;SharedAccessKeyName=POLICY;SharedAccessKey=KEY")
 	case !strings.EqualFold(endpoint.Hostname(), (&url.URL{Host: namespace}).Hostname()):
 		return nil, errors.New("the connection string is for another namespace: give the url the host of its Endpoint")

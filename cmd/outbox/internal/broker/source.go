@@ -51,7 +51,8 @@ func OpenSource(p *cli.Process, url string, log *slog.Logger) (*Source, error) {
 	}
 	s := &Source{system: System(url), log: log}
 	var err error
-	if s.Source, err = open(b, s); err != nil {
+	s.Source, err = open(b, s)
+	if err != nil {
 		return nil, cli.Usage(err)
 	}
 	if unordered, ok := s.Source.(receive.Unordered); ok && b.boolean("unordered", false) {
@@ -70,7 +71,9 @@ func (s *Source) NeedsName() bool { return s.group == "" && s.Endpoint == nil }
 // Shares reports whether s and other would each get only some of the same messages, when they run for
 // the consumers name and otherName. It compares only the URLs' text.
 func (s *Source) Shares(name string, other *Source, otherName string) bool {
-	if s.system != other.system || s.Endpoint != nil || !strings.EqualFold(s.servers, other.servers) || cmp.Or(s.group, name) != cmp.Or(other.group, otherName) {
+	sameBroker := s.system == other.system && strings.EqualFold(s.servers, other.servers)
+	sameGroup := cmp.Or(s.group, name) == cmp.Or(other.group, otherName)
+	if s.Endpoint != nil || !sameBroker || !sameGroup {
 		return false
 	}
 	return len(s.reads) == 0 || len(other.reads) == 0 || slices.ContainsFunc(s.reads, func(topic string) bool { return slices.Contains(other.reads, topic) })

@@ -61,7 +61,8 @@ func (b *brokerURL) known(names optionNames) []string {
 
 // parse reads a URL without a path, and refuses options that are not in known.
 func (b *brokerURL) parse(known ...string) {
-	if b.parsePath(known...) != "" {
+	path := b.parsePath(known...)
+	if path != "" {
 		b.malformed()
 	}
 }
@@ -74,13 +75,15 @@ func (b *brokerURL) parsePath(known ...string) (path string) {
 	b.servers, path, _ = strings.Cut(rest, "/")
 	if at := strings.LastIndex(b.servers, "@"); at >= 0 {
 		u, err := url.Parse("//" + b.servers[:at+1] + "host")
-		if torn = torn || err != nil; !torn {
+		torn = torn || err != nil
+		if !torn {
 			b.user, b.servers = u.User, b.servers[at+1:]
 		}
 	}
 	if !torn && b.servers != "" {
 		b.parseOptions(query, known...)
-		if torn = b.err != nil && b.user == nil && strings.Contains(query, "@"); torn {
+		torn = b.err != nil && b.user == nil && strings.Contains(query, "@")
+		if torn {
 			b.err = nil // it may quote a part of the password
 		}
 	}

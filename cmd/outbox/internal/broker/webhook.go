@@ -76,7 +76,8 @@ func webhookSource(b *brokerURL, s *Source) (receive.Source, error) {
 	}
 	b.parseOptions(query, b.known(webhookNames)...)
 	s.Endpoint = &Endpoint{Address: u.Host, Path: u.Path}
-	switch _, pair := b.tlsFiles(); {
+	_, pair := b.tlsFiles()
+	switch {
 	case (pair.read != nil) != (b.scheme == "https"):
 		b.failf("https:// and the options cert and key go together: give all, or none")
 	case pair.read != nil:
@@ -90,7 +91,8 @@ func webhookSource(b *brokerURL, s *Source) (receive.Source, error) {
 		MaxBody: int64(b.number("max_body")), Tolerance: b.duration("tolerance"), Logger: s.log,
 	}
 	if !cfg.Unsigned || b.has("secrets_file") { // the variable may be meant for a publisher
-		if cfg.Secrets = strings.Fields(b.secret("secrets_file", "OUTBOX_WEBHOOK_SECRETS").first); len(cfg.Secrets) == 0 {
+		cfg.Secrets = strings.Fields(b.secret("secrets_file", "OUTBOX_WEBHOOK_SECRETS").first)
+		if len(cfg.Secrets) == 0 {
 			b.failf("there is no secret to verify the sender: set OUTBOX_WEBHOOK_SECRETS, or add #secrets_file=PATH")
 		}
 	}
