@@ -140,14 +140,14 @@ func (t *tables) read(ctx context.Context) (reading, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.cfg.StatsTimeout)
 	defer cancel()
 	t.last, t.err = t.count(ctx)
-	pause := t.cfg.StatsEvery
+	interval := t.cfg.StatsEvery
 	if t.err != nil {
 		// Retry soon even after a slow failure, since the metrics are absent until then.
 		t.err = fmt.Errorf("count the messages of the outbox: %w", t.err)
 	} else {
-		pause = max(pause, statsShare*time.Since(began))
+		interval = max(interval, statsShare*time.Since(began))
 	}
-	t.next = time.Now().Add(pause)
+	t.next = time.Now().Add(interval)
 	return t.last, t.err
 }
 

@@ -20,7 +20,7 @@ var (
 	errNoResult = errors.New("the broker settled the message without an outcome")
 )
 
-// These are the conditions of Service Bus that mean a pause.
+// These are the conditions of Service Bus that mean backpressure.
 const (
 	condBusy      amqp.ErrCond = "com.microsoft:server-busy"
 	condTimeout   amqp.ErrCond = "com.microsoft:timeout"

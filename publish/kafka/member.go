@@ -20,7 +20,7 @@ const (
 	lookEvery = 5 * time.Second
 	// placeEvery is the time between two tries to place a cursor whose partition has no leader.
 	placeEvery = time.Second
-	// yieldFor is the pause after another instance has moved a position first.
+	// yieldFor is the delay after another instance has moved a position first.
 	yieldFor = 20 * time.Millisecond
 	// answerTimeout bounds a commit, and each step of a look.
 	answerTimeout = 15 * time.Second

@@ -49,7 +49,7 @@ func findBroker(ctx context.Context, brokers []*kgo.Broker) (int, error) {
 		err  error
 	}
 	unasked, answers := rand.Perm(len(brokers)), make(chan answer, len(brokers))
-	pause := min(pingNextAfter, pingTimeout/time.Duration(len(brokers)))
+	delay := min(pingNextAfter, pingTimeout/time.Duration(len(brokers)))
 	failure := context.DeadlineExceeded
 	for failed := 0; failed < len(brokers); {
 		if len(unasked) > 0 {
@@ -67,7 +67,7 @@ func findBroker(ctx context.Context, brokers []*kgo.Broker) (int, error) {
 			if !isLogin(failure) && !errors.Is(failure, io.EOF) && !errors.Is(a.err, context.DeadlineExceeded) {
 				failure = a.err
 			}
-		case <-time.After(pause):
+		case <-time.After(delay):
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		}

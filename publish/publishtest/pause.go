@@ -56,7 +56,7 @@ func fullTarget(t *trial) {
 		err = t.undisturbed(p, ms[sent])[0]
 	}
 	t.Must(relieve(t.outlasting()), "lift the limit")
-	t.paused(err, "the destination is full")
+	t.mustWait(err, "the destination is full")
 	t.deliver(p, ms[sent-1:]...)
 	t.awaitAll(topic, ms...)
 }
@@ -70,7 +70,7 @@ func targetMissingForSeconds(t *trial) {
 		if !first && relay.IsPermanent(err) && time.Since(began) >= 3*time.Second {
 			break // the call was so slow that the three seconds of Target.Later have passed
 		}
-		t.paused(err, "the destination is missing")
+		t.mustWait(err, "the destination is missing")
 		time.Sleep(rig.RetryEvery)
 	}
 	t.Must(create(t.Ctx), "create the destination")
@@ -88,16 +88,16 @@ func expiredCredential(t *trial) {
 	t.Must(expire(t.Ctx), "expire the credential")
 	// A broker may just close the connection, which leaves the first outcome unknown.
 	if err := t.publish(p, ms[1])[0]; relay.IsPermanent(err) {
-		t.paused(err, "the credential has expired")
+		t.mustWait(err, "the credential has expired")
 	}
-	t.paused(t.publish(p, ms[1])[0], "the credential has expired")
+	t.mustWait(t.publish(p, ms[1])[0], "the credential has expired")
 	t.Must(renew(t.Ctx), "renew the credential")
 	t.deliver(p, ms[1])
 	t.awaitAll(topic, ms...)
 }
 
-// paused fails and ends the scenario unless err is one that makes a relay wait without counting an attempt.
-func (t *trial) paused(err error, cause string) {
+// mustWait fails and ends the scenario unless err is one that makes a relay wait without counting an attempt.
+func (t *trial) mustWait(err error, cause string) {
 	switch {
 	case err == nil:
 		t.Fatalf("%s, and the message was accepted", cause)

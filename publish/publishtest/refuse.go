@@ -84,7 +84,7 @@ func refused(t *trial, err error, what string) {
 	case err == nil:
 		t.Errorf("%s was accepted", what)
 	case relay.IsUnavailable(err):
-		t.Errorf("%s failed as unavailable, which pauses its topic; want a permanent error: %v", what, err)
+		t.Errorf("%s failed as unavailable, which holds back its topic; want a permanent error: %v", what, err)
 	case !relay.IsPermanent(err):
 		t.Errorf("%s failed with an error that a relay retries; want a permanent one: %v", what, err)
 	}

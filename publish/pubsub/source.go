@@ -48,8 +48,8 @@ const (
 	requestTimeout   = 10 * time.Second
 	// pullTimeout is longer than Pub/Sub lets a pull wait. A pull that is given up may still take messages, and spend a delivery.
 	pullTimeout = 2 * time.Minute
-	// emptyPause follows a pull without messages, which need not have waited.
-	emptyPause = 100 * time.Millisecond
+	// emptyDelay follows a pull without messages, which need not have waited.
+	emptyDelay = 100 * time.Millisecond
 )
 
 // NewSource returns a source for a subscription of a project. Any endpoint serves, even
@@ -161,7 +161,7 @@ func (q *subscription) Pull(ctx context.Context) (deliveries []receive.Delivery,
 		deliveries, handles = append(deliveries, r.Message.delivery(q.name)), append(handles, r.AckID)
 	}
 	if len(deliveries) == 0 {
-		backoff.Sleep(ctx, emptyPause)
+		backoff.Sleep(ctx, emptyDelay)
 	}
 	return deliveries, handles, nil
 }

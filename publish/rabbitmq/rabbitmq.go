@@ -40,7 +40,7 @@
 //     reject-publish, new messages wait in the outbox instead. A time to live or a delivery
 //     limit also drops messages.
 //   - A queue that has lost its majority or its node confirms nothing. Calls time out, which
-//     pauses the topic.
+//     holds back the topic.
 //
 // # Order
 //

@@ -46,7 +46,7 @@ func Connect(options *redis.Options, cfg Config) (*Publisher, error) {
 }
 
 // ConnectCluster is like [Connect] for a Redis Cluster. Each stream lives on one master,
-// and Config.Replicas counts that master's replicas. A topic may pause while its slot moves.
+// and Config.Replicas counts that master's replicas. A topic may wait while its slot moves.
 func ConnectCluster(options *redis.ClusterOptions, cfg Config) (*Publisher, error) {
 	if err := checkCluster(options); err != nil {
 		return nil, fmt.Errorf("redis publisher: %w", err)

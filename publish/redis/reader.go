@@ -165,7 +165,7 @@ func (r *reader) awaitTurn(ctx context.Context, began time.Time) ([]record, erro
 	if len(r.held) > 0 {
 		last = r.held[len(r.held)-1].id
 	}
-	for pause := time.Millisecond; ; pause += time.Millisecond {
+	for delay := time.Millisecond; ; delay += time.Millisecond {
 		pending, err := r.pending(ctx, last, receive.Batch)
 		if err != nil || len(pending) == 0 {
 			r.held = nil
@@ -185,7 +185,7 @@ func (r *reader) awaitTurn(ctx context.Context, began time.Time) ([]record, erro
 		if len(r.held) == 0 {
 			return nil, nil
 		}
-		backoff.Sleep(ctx, min(pause, patience/20))
+		backoff.Sleep(ctx, min(delay, patience/20))
 	}
 }
 

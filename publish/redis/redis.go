@@ -46,7 +46,7 @@
 //
 // A [Source] reads through a consumer group that all its instances share. It creates a missing stream or
 // group, and starts at the oldest entry. To start later, set receive.Config.Start. No other program may
-// use the group. Each stream takes one connection, and order holds within a stream. If one stream fails, all pause.
+// use the group. Each stream takes one connection, and order holds within a stream. If one stream fails, all wait.
 //
 // Redis splits entries among instances, and lists those that are not acknowledged. Before an instance stores what it has read, it
 // checks that list for earlier entries. It gives their reader a second to store them, and then reads and stores them itself.

@@ -25,14 +25,14 @@ func verdict(answer *http.Response) error {
 		err = fmt.Errorf("%w: %s", err, remedy)
 	}
 	gateway := status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
-	pause := retryAfter(answer.Header, time.Now())
-	if pause > 0 {
-		err = relay.RetryAfter(fmt.Errorf("%w (Retry-After %v)", err, pause), pause)
+	delay := retryAfter(answer.Header, time.Now())
+	if delay > 0 {
+		err = relay.RetryAfter(fmt.Errorf("%w (Retry-After %v)", err, delay), delay)
 	}
 	switch {
-	case gateway, status == http.StatusTooManyRequests && pause > 0:
+	case gateway, status == http.StatusTooManyRequests && delay > 0:
 		return relay.Unavailable(err)
-	case pause > 0:
+	case delay > 0:
 		return err // the delay applies only to this message
 	case status == http.StatusTooManyRequests:
 		return relay.Backpressure(ambiguousError{err})
@@ -46,7 +46,7 @@ func verdict(answer *http.Response) error {
 type ambiguousError struct{ error }
 
 const (
-	// ambiguousFor is how long ambiguous answers pause the endpoint. After that, each one costs its
+	// ambiguousFor is how long ambiguous answers hold back the endpoint. After that, each one costs its
 	// message an attempt instead, so that a few refused messages cannot hold up all others.
 	ambiguousFor = 30 * time.Second
 	// episodeGap is how long a host must give no ambiguous answer for its episode to end.

@@ -82,11 +82,11 @@ func (g *gate) pass(ctx context.Context, topic string, request func() error) (wa
 	w := &g.queue.windows[t.pace]
 	size := w.size
 	latency := t.flow.latency
-	pause := time.Until(g.resume)
+	delay := time.Until(g.resume)
 	g.mu.Unlock()
-	if pause > 0 {
-		err := fmt.Errorf("not sent, because the endpoint's Retry-After lasts another %v", pause.Round(time.Millisecond))
-		return waited, relay.Backpressure(relay.RetryAfter(err, pause))
+	if delay > 0 {
+		err := fmt.Errorf("not sent, because the endpoint's Retry-After lasts another %v", delay.Round(time.Millisecond))
+		return waited, relay.Backpressure(relay.RetryAfter(err, delay))
 	}
 	if deadline, ok := ctx.Deadline(); ok && waited && time.Until(deadline) < latency*5/4 {
 		return true, relay.Backpressure(errBusy) // the request would probably time out

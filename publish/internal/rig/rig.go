@@ -21,7 +21,7 @@ const (
 	CallTimeout = 10 * time.Second
 	// PollEvery is the interval between two looks at a condition.
 	PollEvery = 20 * time.Millisecond
-	// RetryEvery is the pause before a failed call is tried again.
+	// RetryEvery is the delay before a failed call is tried again.
 	RetryEvery = 50 * time.Millisecond
 )
 

@@ -7,7 +7,7 @@ const (
 	// its late acknowledgements for another.
 	strangeLeads = 3
 	leadsApart   = 2 * time.Second // leads that are closer together count as one
-	leadsKept    = time.Hour       // a longer pause starts the count anew
+	leadsKept    = time.Hour       // a longer gap starts the count anew
 )
 
 // Leads counts how often a group gets ahead of the consumer's position. The consumer's own instances move the

@@ -20,7 +20,7 @@ import (
 const (
 	googleVariable = "GOOGLE_APPLICATION_CREDENTIALS"
 	googleTimeout  = 20 * time.Second // bounds one request for a token
-	googlePause    = time.Second      // the least time between two logins
+	googleInterval = time.Second      // the least time between two logins
 	// A token is renewed in the background from googleEarly before its end, and is not used from googleLate before it.
 	googleEarly, googleLate = 2 * time.Minute, 10 * time.Second
 )
@@ -91,7 +91,7 @@ func (l *googleLogin) RoundTrip(r *http.Request) (*http.Response, error) {
 func (l *googleLogin) await(ctx context.Context) (*oauth2.Token, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.lasts(googleEarly) && l.running == nil && time.Since(l.ended) >= googlePause {
+	if !l.lasts(googleEarly) && l.running == nil && time.Since(l.ended) >= googleInterval {
 		l.running = make(chan struct{})
 		go l.renew(context.WithoutCancel(ctx))
 	}

@@ -247,7 +247,7 @@ func TestGoogleLoginHangs(t *testing.T) {
 	release := sync.OnceFunc(func() { close(g.hold) })
 	defer release()
 	publish := g.open(g.url, nil)
-	ctx, cancel := context.WithTimeout(t.Context(), googlePause/10)
+	ctx, cancel := context.WithTimeout(t.Context(), googleInterval/10)
 	defer cancel()
 	if err := publish(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want the timeout", err)
