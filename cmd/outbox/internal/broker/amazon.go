@@ -59,9 +59,9 @@ func (b *brokerURL) amazonStandard(one string) bool {
 }
 
 // amazonDestination returns a kind's destination. Name is the publisher's own mapping.
-func amazonDestination(one string, name func(topic string, standard bool) string) func(url.Values, string) string {
-	return func(options url.Values, topic string) string {
-		_, inPath, _ := strings.Cut(strings.Trim(options.Get("path"), "/"), "/")
+func amazonDestination(one string, name func(topic string, standard bool) string) destinationFunc {
+	return func(path string, options url.Values, topic string) string {
+		_, inPath, _ := strings.Cut(strings.Trim(path, "/"), "/")
 		b := brokerURL{options: map[string]string{"fifo": options.Get("fifo")}}
 		return cmp.Or(options.Get(one), inPath, name(options.Get("prefix")+topic, b.amazonStandard(one)))
 	}

@@ -29,9 +29,12 @@ type kind struct {
 	sourceForm    form
 
 	// destination names the broker's destination for a topic, for traces. Only brokers have it, and
-	// only their URLs have options after a question mark. The option "path" holds the URL's path.
-	destination func(options url.Values, topic string) string
+	// only their URLs have options after a question mark.
+	destination destinationFunc
 }
+
+// A destinationFunc names a topic's destination, given the path and options of a publisher's URL.
+type destinationFunc func(path string, options url.Values, topic string) string
 
 // A form is an entry of the help: an example of a URL, and the text that explains it.
 type form struct{ url, text string }
@@ -48,8 +51,8 @@ func kindOf(url string) kind {
 }
 
 // prefixOr returns the destination of a broker whose option fixed sends all topics to one place.
-func prefixOr(fixed string) func(url.Values, string) string {
-	return func(options url.Values, topic string) string {
+func prefixOr(fixed string) destinationFunc {
+	return func(_ string, options url.Values, topic string) string {
 		return cmp.Or(options.Get(fixed), options.Get("prefix")+topic)
 	}
 }

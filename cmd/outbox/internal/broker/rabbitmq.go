@@ -21,8 +21,8 @@ single_instance=true reads a queue that would be refused`},
 }
 
 // rabbitDestination follows the semantic conventions for RabbitMQ.
-func rabbitDestination(options url.Values, topic string) string {
-	key := prefixOr("routing_key")(options, topic)
+func rabbitDestination(path string, options url.Values, topic string) string {
+	key := prefixOr("routing_key")(path, options, topic)
 	if exchange := options.Get("exchange"); exchange != "" {
 		return exchange + ":" + key
 	}

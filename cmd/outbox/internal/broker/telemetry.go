@@ -13,9 +13,9 @@ import (
 func Telemetry(publish string) telemetry.Config {
 	publish = secret.Trim(publish)
 	cfg := telemetry.Config{System: System(publish)}
-	options := OptionsOf(publish)
+	var path string
 	if u, err := url.Parse(publish); err == nil {
-		options.Set("path", u.Path)
+		path = u.Path
 		if cfg.System != "file" && !IsDatabase(publish) && !strings.Contains(u.Host, ",") {
 			cfg.ServerAddress = u.Hostname()
 			cfg.ServerPort, _ = strconv.Atoi(u.Port())
@@ -23,7 +23,8 @@ func Telemetry(publish string) telemetry.Config {
 	}
 	cfg.Destination = func(topic string) string { return topic }
 	if name := kindOf(publish).destination; name != nil {
-		cfg.Destination = func(topic string) string { return name(options, topic) }
+		options := OptionsOf(publish) // url.Parse refuses some lists of servers
+		cfg.Destination = func(topic string) string { return name(path, options, topic) }
 	}
 	return cfg
 }
