@@ -12,7 +12,7 @@ import (
 // `group "billing"`. While that goes on, it is a new loss each hour.
 func Shared(topic, what string) receive.Loss {
 	return receive.Loss{
-		ID: fmt.Sprint("shared ", what, " ", time.Now().Truncate(time.Hour).Unix()), Topic: topic,
+		ID: hourlyID("shared", what), Topic: topic,
 		Reason: fmt.Sprintf("another consumer also uses the %s, so each gets only some messages: stop the other one, or give it its own name", what),
 	}
 }
@@ -31,8 +31,13 @@ func Vanished(topic, what string, past receive.Past) receive.Loss {
 // starts over. If that happens again in another hour, it is a new loss.
 func VanishedEarly(topic, what string) receive.Loss {
 	return receive.Loss{
-		ID: fmt.Sprint("vanished early ", what, " ", time.Now().Truncate(time.Hour).Unix()), Topic: topic,
+		ID: hourlyID("vanished early", what), Topic: topic,
 		Reason: fmt.Sprintf("the %s has vanished before the consumer had caught up. The receiver starts again as a new consumer does. "+
 			"If the broker has also dropped the messages that were waiting, send them again", what),
 	}
+}
+
+// hourlyID returns an id that all reports of a loss in the current hour share.
+func hourlyID(kind, what string) string {
+	return fmt.Sprintf("%s %s %d", kind, what, time.Now().Truncate(time.Hour).Unix())
 }
