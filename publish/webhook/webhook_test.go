@@ -20,6 +20,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/relay"
@@ -305,7 +306,10 @@ func TestContextEnds(t *testing.T) {
 	}
 }
 
-func TestConnectionIsUsedAgain(t *testing.T) {
+// The bubble's clock stands still while the server listens, so a stall cannot time out the read of a body.
+func TestConnectionIsUsedAgain(t *testing.T) { bubble.Test(t, testConnectionIsUsedAgain) }
+
+func testConnectionIsUsedAgain(t *testing.T) {
 	var connections atomic.Int64
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusInternalServerError)

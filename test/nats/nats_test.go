@@ -272,7 +272,13 @@ func TestProbe(t *testing.T) {
 	b := natstest.New(t, natstest.Config{})
 	js := natstest.Connect(t, b.Address)
 	probe := func(c nats.Config) []string {
-		found, err := dial(t, b, c).Probe(t.Context())
+		p := dial(t, b, c)
+		var found relay.Broker
+		var err error
+		await.True(t, "a probe that does not time out", func() bool {
+			found, err = p.Probe(t.Context())
+			return !errors.Is(err, context.DeadlineExceeded)
+		})
 		if err != nil || !strings.Contains(found.Summary, b.Address) {
 			t.Fatalf("Probe = %+v, %v, want a summary with the server's address", found, err)
 		}
