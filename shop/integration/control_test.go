@@ -1,11 +1,13 @@
 package integration_test
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/shop"
 )
 
@@ -13,6 +15,12 @@ import (
 func testControls(t *testing.T, s *site, boxes []*outbox.Outbox) {
 	ctx, e := t.Context(), s.entry("a", "a")
 	e.Sleep = 50 * time.Millisecond
+	var polls atomic.Int64
+	e.Relay.Observer = relay.ObserverFunc(func(event relay.Event) {
+		if _, ok := event.(relay.Polled); ok {
+			polls.Add(1)
+		}
+	})
 	for _, scope := range []outbox.Scope{{Topic: "orders"}, {}} {
 		o := boxes[0]
 		operator, err := o.As("ada", "")
@@ -29,7 +37,9 @@ func testControls(t *testing.T, s *site, boxes []*outbox.Outbox) {
 			ob, err := o.Obedience(ctx)
 			return len(relays) > 0 && err == nil && len(ob.Pending)+len(ob.Unaware) == 0
 		})
-		time.Sleep(10 * e.Sleep) // a chance to go wrong
+		// Each poll is a chance to publish the message, or to fall asleep.
+		polls.Store(0)
+		await.True(t, "polls during the pause", func() bool { return polls.Load() >= 15 || sh.Status()[0].Asleep })
 		if _, published := s.broker.Load(id); published || sh.Status()[0].Asleep {
 			t.Fatalf("during the pause of %v, the shop has published (%v) or sleeps", scope, published)
 		}
