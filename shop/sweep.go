@@ -38,12 +38,7 @@ func (w *sweeper) run(ctx context.Context) night {
 	for wait := time.Duration(0); ctx.Err() == nil; {
 		began := time.Now()
 		members, least, most := w.started()
-		had := w.session != nil
-		err := w.sweep(ctx, members, began.Add(most))
-		if err != nil && had && time.Since(began) < callTimeout { // retry once, since the server may have closed the idle session
-			w.hangUp()
-			err = w.sweep(ctx, members, began.Add(most))
-		}
+		err := w.sweepOrReconnect(ctx, members, began.Add(most))
 		w.report(ctx, err)
 		if err == nil {
 			w.plan(members) //nolint:contextcheck // jobs end with their member
@@ -109,6 +104,26 @@ func (w *sweeper) report(ctx context.Context, err error) {
 		w.logged = time.Now()
 		w.log().Error("database does not answer, will be tried again", "error", err)
 	}
+}
+
+// sweepOrReconnect sweeps, and replaces a session that has broken since the last sweep. The server may have
+// closed the pool's idle connections too, so it tries each of them, and then a new one.
+func (w *sweeper) sweepOrReconnect(ctx context.Context, members []*Member, next time.Time) error {
+	began := time.Now()
+	hadSession := w.session != nil
+	err := w.sweep(ctx, members, next)
+	if !hadSession {
+		return err
+	}
+	for range w.db.Stats().Idle + 1 {
+		broken := err != nil && w.session != nil // without a session, the pool could not connect
+		if !broken || time.Since(began) >= callTimeout {
+			break
+		}
+		w.hangUp()
+		err = w.sweep(ctx, members, next)
+	}
+	return err
 }
 
 // sweep polls all groups. It then visits the members outside groups, for as long as the time until
