@@ -255,6 +255,9 @@ func (m *Member) setErr(err error) {
 		if before != nil {
 			m.nudge()
 		}
+		if before == nil && err != nil && !m.server.asleep {
+			m.server.woken.ring() // only sweeps retry a member, and the next one may be almost PollMax away
+		}
 	})
 	switch {
 	case err == nil && before != nil:
