@@ -1,6 +1,8 @@
 package rabbitmq_test
 
 import (
+	"io"
+	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -53,5 +55,25 @@ func TestSourceConfigIsChecked(t *testing.T) {
 	}
 	if _, err := rabbitmq.NewSource("amqp://app:hunter2@h:port", rabbitmq.SourceConfig{}, amqp.Config{}); err == nil || strings.Contains(err.Error(), "hunter") {
 		t.Errorf("NewSource = %v, want an error without the password", err)
+	}
+}
+
+func TestOtherProtocolGetsHint(t *testing.T) {
+	dial := func(string, string) (net.Conn, error) {
+		client, server := net.Pipe()
+		go func() { // answer the greeting with that of AMQP 1.0, and hang up
+			defer server.Close()
+			_, _ = io.CopyN(io.Discard, server, 8)
+			_, _ = io.WriteString(server, "AMQP\x03\x01\x00\x00")
+		}()
+		return client, nil
+	}
+	p, err := rabbitmq.Connect("amqp://h", rabbitmq.Config{}, amqp.Config{Dial: dial})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	if _, err := p.Probe(t.Context()); err == nil || !strings.Contains(err.Error(), "use amqp1://") {
+		t.Errorf("Probe = %v, want a hint at amqp1://", err)
 	}
 }
