@@ -88,8 +88,21 @@ func (g *gate) admit() {
 	})
 }
 
+// heldKey is the context key for the gate that a job has entered with [share.hold].
+type heldKey struct{}
+
+// hold enters the gate for a job that sends one query at a time. Queries with the returned context
+// do not enter again, since they could wait for the job's own connection.
+func (s *share) hold(ctx context.Context) (_ context.Context, leave func()) {
+	leave = s.enter(ctx)
+	return context.WithValue(ctx, heldKey{}, s.gate), leave
+}
+
 // enter waits until the share may use a connection. It also returns if ctx ends; the caller's query then fails.
 func (s *share) enter(ctx context.Context) (leave func()) {
+	if ctx.Value(heldKey{}) == s.gate {
+		return func() {}
+	}
 	g, w := s.gate, &waiter{s, make(chan struct{})}
 	g.mu.Lock()
 	g.waiting = append(g.waiting, w)

@@ -1,7 +1,6 @@
 package shop
 
 import (
-	"context"
 	"log/slog"
 	"path/filepath"
 	"sync"
@@ -15,32 +14,38 @@ import (
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
+// runOne runs a shop with the outbox "a", which it polls once an hour.
+func runOne(t *testing.T, cfg Config) *Shop {
+	t.Helper()
+	db, err := sqlite.Open(filepath.Join(t.TempDir(), "shop.db"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	o, err := outbox.New(db, sqlite.New(), outbox.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := o.Migrate(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	cfg.Logger = slog.New(slog.DiscardHandler)
+	s, err := New(cfg, &Entry{
+		Name: "a", DB: db, Dialect: sqlite.New(), Publisher: new(outboxtest.Publisher),
+		Relay: relay.Config{PollMin: time.Hour, PollMax: time.Hour},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() { _ = s.Run(t.Context()) })
+	return s
+}
+
 func TestFailedMemberDoesNotWaitForPollMax(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		db, err := sqlite.Open(filepath.Join(t.TempDir(), "shop.db"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
-		o, err := outbox.New(db, sqlite.New(), outbox.Config{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := o.Migrate(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		s, err := New(Config{Logger: slog.New(slog.DiscardHandler)}, &Entry{
-			Name: "a", DB: db, Dialect: sqlite.New(), Publisher: new(outboxtest.Publisher),
-			Relay: relay.Config{PollMin: time.Hour, PollMax: time.Hour},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var running sync.WaitGroup
-		defer running.Wait()
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		running.Go(func() { _ = s.Run(ctx) })
+		s := runOne(t, Config{})
 		time.Sleep(time.Minute)
 		m := s.member("a")
 		if err := m.Status().Err; err != nil {
@@ -52,5 +57,22 @@ func TestFailedMemberDoesNotWaitForPollMax(t *testing.T) {
 		if err := m.Status().Err; err != nil {
 			t.Errorf("five seconds after a passing failure, the outbox is not served: %v", err)
 		}
+	})
+}
+
+func TestJobDoesNotWaitForItsOwnConnection(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		began := time.Now()
+		t.Cleanup(func() { // runs after the shop has stopped
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("the shop took %v to start and stop, want at most a second", took)
+			}
+		})
+		s := runOne(t, Config{Connections: 1, Stats: true})
+		if err := s.AwaitEmpty(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		s.Wake("") // the next sweep starts the other chores
+		time.Sleep(100 * time.Millisecond)
 	})
 }

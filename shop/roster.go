@@ -75,7 +75,8 @@ func (m *Member) withdraw(ctx context.Context) {
 	if roster, ok := dialect.As[dialect.Roster](b.Store()); ok && listed {
 		ctx, cancel := context.WithTimeout(ctx, m.cfg.Grace)
 		defer cancel()
-		defer m.server.chores.enter(ctx)()
+		ctx, leave := m.server.chores.hold(ctx)
+		defer leave()
 		err := roster.Withdraw(ctx, b.DB(), m.cfg.Owner)
 		if c, ok := dialect.As[dialect.Controller](b.Store()); ok && err == nil {
 			_ = control.Leave(ctx, c, b.DB(), m.cfg.Owner)

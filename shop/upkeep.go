@@ -142,8 +142,9 @@ func (m *Member) start(c *chore, job func(context.Context, *binding)) {
 	}
 	m.jobs.Go(func() {
 		defer m.with(func() { c.running = false })
-		defer share.enter(m.ctx)()
-		ctx, cancel := context.WithTimeout(m.ctx, limit)
+		ctx, leave := share.hold(m.ctx)
+		defer leave()
+		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		job(ctx, b)
 	})
