@@ -33,7 +33,6 @@ type Settings struct {
 }
 
 const (
-	defaultTimeout   = 10 * time.Second // the relay's
 	defaultBatchSize = 100
 	defaultBatchWait = 25 * time.Millisecond
 )
@@ -118,7 +117,7 @@ func (c *Consumer) deriveRules() {
 		return
 	}
 	// A call may first handle earlier revisions of any type, so it gets the longest timeout.
-	fallback := cmp.Or(c.cfg.Handlers.Timeout, c.cfg.Relay.PublishTimeout, defaultTimeout)
+	fallback := cmp.Or(c.cfg.Handlers.Timeout, c.cfg.Relay.PublishTimeout, handling.DefaultTimeout)
 	for _, h := range all {
 		h.timeout = cmp.Or(h.timeout, fallback)
 		h.rules.Timeout = max(longest, fallback)

@@ -73,7 +73,7 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 		} else {
 			r.noteFailure(ctx, cmp.Or(err, errors.New("the source has ended")))
 		}
-		if !backoff.Sleep(ctx, backoff.Shared.Pause(failures, minBackoff, maxBackoff)) {
+		if !backoff.Sleep(ctx, backoff.Shared.Delay(failures, minBackoff, maxBackoff)) {
 			return nil
 		}
 	}
@@ -90,7 +90,7 @@ func (r *Receiver) insist(ctx context.Context, refused *refusal) {
 		if !errors.Is(err, errFull) {
 			r.noteFailure(ctx, err)
 		}
-		if !backoff.Sleep(ctx, backoff.Shared.Pause(try, minBackoff, maxBackoff)) {
+		if !backoff.Sleep(ctx, backoff.Shared.Delay(try, minBackoff, maxBackoff)) {
 			return
 		}
 		err = r.storeWhenRoom(ctx, refused.batch)

@@ -42,7 +42,7 @@ func (r *Receiver) storeWhenRoom(ctx context.Context, b batch) error {
 		if !errors.Is(err, errFull) {
 			return err
 		}
-		if !backoff.Sleep(ctx, backoff.Shared.Pause(n, minBackoff, time.Second)) {
+		if !backoff.Sleep(ctx, backoff.Shared.Delay(n, minBackoff, time.Second)) {
 			return err
 		}
 	}

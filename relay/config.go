@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/handling"
 )
 
 // OnDead says what becomes of a key that has a dead letter.
@@ -37,7 +38,8 @@ type Config struct {
 	// several outboxes apart when those share a publisher. Default: none.
 	Source, Prefix string
 	// Destination names the publisher's broker, so that a control's [outbox.Scope] can select it. A publisher
-	// that implements [Destinations] names its own. Default: none.
+	// that implements [Destinations] names its own. Without either, the relay does not confirm a control
+	// by destination; see [outbox.Obedience]. Default: none.
 	Destination string
 	// Workers is how many lanes with a backlog the relay serves at a time. Lanes without a backlog do
 	// not count toward this limit. Default: 4.
@@ -143,7 +145,7 @@ func (c Config) withDefaults() (Config, error) {
 	duration("turn", &c.Turn, 2*time.Second, time.Millisecond)
 	duration("poll min", &c.PollMin, 25*time.Millisecond, time.Millisecond)
 	duration("poll max", &c.PollMax, time.Second, c.PollMin)
-	duration("publish timeout", &c.PublishTimeout, 10*time.Second, time.Millisecond)
+	duration("publish timeout", &c.PublishTimeout, handling.DefaultTimeout, time.Millisecond)
 	duration("retry min", &c.RetryMin, time.Second, time.Millisecond)
 	duration("retry max", &c.RetryMax, 5*time.Minute, c.RetryMin)
 	duration("breaker min", &c.BreakerMin, 500*time.Millisecond, time.Millisecond)

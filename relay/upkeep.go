@@ -65,7 +65,7 @@ func (r *Relay) listen(ctx context.Context) {
 		if time.Since(began) > r.cfg.PollMax {
 			n = 1
 		}
-		backoff.Sleep(ctx, backoff.Shared.Pause(n, r.cfg.PollMin, 30*time.Second))
+		backoff.Sleep(ctx, backoff.Shared.Delay(n, r.cfg.PollMin, 30*time.Second))
 	}
 }
 

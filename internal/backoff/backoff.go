@@ -1,4 +1,4 @@
-// Package backoff computes growing, randomized pauses, and waits for them.
+// Package backoff computes growing, randomized delays, and waits for them.
 package backoff
 
 import (
@@ -41,8 +41,8 @@ func Seeded(seed uint64) Dice {
 // Jitter returns d, give or take a quarter.
 func (roll Dice) Jitter(d time.Duration) time.Duration { return d - d/4 + roll(d/2+1) }
 
-// Pause returns the nth of a series of pauses that double from least to most.
-func (roll Dice) Pause(n int, least, most time.Duration) time.Duration {
+// Delay returns the nth of a series of delays that double from least to most.
+func (roll Dice) Delay(n int, least, most time.Duration) time.Duration {
 	return min(roll.Jitter(Ceiling(n, least, most)), most)
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestPauses(t *testing.T) {
+func TestDelays(t *testing.T) {
 	lowest, highest := Dice(func(time.Duration) time.Duration { return 0 }), Dice(func(n time.Duration) time.Duration { return n - 1 })
 	for _, c := range []struct {
 		n                 int
@@ -17,8 +17,8 @@ func TestPauses(t *testing.T) {
 		{3, 100, 75, 100},
 		{1 << 30, 100, 75, 100},
 	} {
-		if got, from, to := Ceiling(c.n, 40, 100), lowest.Pause(c.n, 40, 100), highest.Pause(c.n, 40, 100); got != c.ceiling || from != c.from || to != c.to {
-			t.Errorf("pause %d has the ceiling %d and lasts %d to %d, want %+v", c.n, got, from, to, c)
+		if got, from, to := Ceiling(c.n, 40, 100), lowest.Delay(c.n, 40, 100), highest.Delay(c.n, 40, 100); got != c.ceiling || from != c.from || to != c.to {
+			t.Errorf("delay %d has the ceiling %d and lasts %d to %d, want %+v", c.n, got, from, to, c)
 		}
 	}
 }

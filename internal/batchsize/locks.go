@@ -21,7 +21,7 @@ func Insist(ctx context.Context, d dialect.Dialect, do func() error) error {
 		if d.Classify(err) != dialect.Conflict {
 			return err
 		}
-		if !backoff.Sleep(patient, backoff.Shared.Pause(try, 10*time.Millisecond, time.Second)) {
+		if !backoff.Sleep(patient, backoff.Shared.Delay(try, 10*time.Millisecond, time.Second)) {
 			return err
 		}
 	}

@@ -7,10 +7,8 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/donereason"
+	"github.com/outbox-suite/outbox/internal/lastreason"
 )
-
-// ShelfReason is the reason of a shelved message that has never failed.
-const ShelfReason = "it waits for a pause or a pace"
 
 // ShelfDelay returns the delay that puts a retry on a shelf. The database adds its own time, so a shelf's rows are
 // in the order in which they came. To keep them within the shelf, the delay steps back once per cycle. The margin
@@ -51,9 +49,9 @@ func Show(state *string, dueIn *sql.Null[time.Duration], reason *string) {
 		*state, *dueIn = dialect.Shelved, sql.Null[time.Duration]{}
 	case *state == dialect.Discarded && *reason == dialect.ExpiredReason:
 		*state = dialect.Expired
-	case *state == dialect.Published && *reason == CrashReason:
+	case *state == dialect.Published && lastreason.Parse(*reason) == lastreason.Crashed:
 		*reason = "" // older relays store it before any watched call
-	case (*state == dialect.Published || *state == dialect.Discarded) && !IsFailure(*reason):
+	case (*state == dialect.Published || *state == dialect.Discarded) && !lastreason.Parse(*reason).IsFailure():
 		*reason = "" // a relay's note no longer applies
 	}
 }

@@ -5,8 +5,12 @@ import (
 	"context"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/lastreason"
 	"github.com/outbox-suite/outbox/internal/trail"
 )
+
+// DefaultTimeout bounds a call unless the relay or the handler has its own setting.
+const DefaultTimeout = 10 * time.Second
 
 // Rules say how a relay calls one handler. A zero field leaves the relay's own setting in force.
 //
@@ -57,14 +61,14 @@ func CallOf(ctx context.Context) Call {
 	return c
 }
 
+// HasCall reports whether ctx comes from [WithCall].
+func HasCall(ctx context.Context) bool { return ctx.Value(callKey{}) != nil }
+
 // A SplitError is the result of every message in a batch that failed. It does not wrap the cause, since
 // the marks of that error belong to one message, and nobody knows which.
 type SplitError struct{ Cause string }
 
-// SplitReason begins the text of a [SplitError]. Relays of other releases read it, so do not change it.
-const SplitReason = "its batch failed"
-
-func (e *SplitError) Error() string { return SplitReason + ": " + e.Cause }
+func (e *SplitError) Error() string { return lastreason.SplitPrefix + ": " + e.Cause }
 
 // A LaterError asks for another try after Delay. It costs no attempt.
 type LaterError struct {

@@ -42,7 +42,7 @@ func Try(ctx context.Context, wait bool, d dialect.Dialect, try func(context.Con
 		}
 		last = err
 		failed(err)
-		if !backoff.Sleep(ctx, backoff.Shared.Pause(n, shortestDelay, longestDelay)) {
+		if !backoff.Sleep(ctx, backoff.Shared.Delay(n, shortestDelay, longestDelay)) {
 			return err
 		}
 	}

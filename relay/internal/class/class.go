@@ -143,7 +143,7 @@ func (f *Flow) RecordOutage(now time.Time, o Outage) time.Duration {
 		c.trip(now, o)
 	}
 	if c.working(now) { // successes keep closing the breaker, so only its own delay slows the message
-		return max(c.Asked(now), cfg.Dice.Pause(1, max(o.Age, cfg.Least), cfg.Most))
+		return max(c.Asked(now), cfg.Dice.Delay(1, max(o.Age, cfg.Least), cfg.Most))
 	}
 	return c.Asked(now)
 }
@@ -153,7 +153,7 @@ func (c *Class) trip(now time.Time, o Outage) {
 	cfg := &c.set.cfg
 	d := c.destination
 	c.trips++
-	wait := cfg.Dice.Pause(c.trips, cfg.Least, cfg.Most)
+	wait := cfg.Dice.Delay(c.trips, cfg.Least, cfg.Most)
 	c.probeAt = now.Add(wait)
 	c.Cause = o.Err
 	change := Change{Wait: max(wait, c.Asked(now)), Err: o.Err}
