@@ -18,10 +18,13 @@ type Obedience struct {
 	// change, and its calls with paused messages have ended. A killed relay is pending until its heartbeat and leases expire.
 	Pending []string
 	// Unaware lists the relays that do not read controls: they are of an older release, or lack the grant. After
-	// a migration to schema version 7, a running relay is unaware for up to 30 seconds.
+	// a migration to schema version 7, a running relay is unaware for up to 30 seconds. It also lists those of NoDestination.
 	Unaware []string
 	// Changed is the time since the last change.
 	Changed time.Duration
+	// NoDestination lists the relays that ignore a control by destination, because they cannot tell where their messages go.
+	// Either a wrapper hides their router, or relay.Config.Destination is not set. They follow the other controls.
+	NoDestination []string
 }
 
 // Obedience reports which relays do not follow the controls. The result is empty if none was set lately.
@@ -47,10 +50,14 @@ func (o *Outbox) obedience(ctx context.Context) (ob Obedience, some bool, err er
 	if err != nil {
 		return ob, false, o.wrap("obedience", err)
 	}
+	byDestination := slices.ContainsFunc(rules, func(r control.Rule) bool { return r.Destination != "" && r.InForce(now) })
 	for _, owner := range slices.Sorted(maps.Keys(holds)) {
 		switch f, ok := followers[owner]; {
 		case !ok:
 			ob.Unaware = append(ob.Unaware, owner)
+		case f.NoDestination && byDestination:
+			ob.Unaware = append(ob.Unaware, owner)
+			ob.NoDestination = append(ob.NoDestination, owner)
 		case f.Stamp != state.Stamp() && (holds[owner] || !f.Sleeps):
 			ob.Pending = append(ob.Pending, owner)
 		}

@@ -274,7 +274,7 @@ func (p *process) killed() bool {
 
 // killable wraps a relay's publisher so that it refuses all messages after a kill.
 func killable(p *process, inner relay.Publisher) relay.Publisher {
-	f := relay.PublisherFunc(func(ctx context.Context, messages []relay.Message) []error {
+	return relay.Wrap(inner, func(ctx context.Context, messages []relay.Message, next relay.Publisher) []error {
 		p.calls.Add(1)
 		defer p.calls.Done()
 		if p.killed() {
@@ -287,7 +287,7 @@ func killable(p *process, inner relay.Publisher) relay.Publisher {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(p.alive, cancel)() //nolint:contextcheck // either context ends the publish
-		errs := inner.Publish(ctx, messages)
+		errs := next.Publish(ctx, messages)
 		if ctx.Err() != nil && p.config.Lease == leaseTime {
 			// The lease may have expired. The relay would report that only after a refused write, so allow
 			// duplicates now.
@@ -295,29 +295,6 @@ func killable(p *process, inner relay.Publisher) relay.Publisher {
 		}
 		return errs
 	})
-	// Keep the optional interfaces.
-	o, isOrderer := inner.(relay.Orderer)
-	d, isDestinations := inner.(relay.Destinations)
-	switch {
-	case isOrderer && isDestinations:
-		return struct {
-			relay.Publisher
-			relay.Orderer
-			relay.Destinations
-		}{f, o, d}
-	case isOrderer:
-		return struct {
-			relay.Publisher
-			relay.Orderer
-		}{f, o}
-	case isDestinations:
-		return struct {
-			relay.Publisher
-			relay.Destinations
-		}{f, d}
-	default:
-		return f
-	}
 }
 
 // ended reports whether the relay's Run has returned.

@@ -20,6 +20,7 @@ var (
 func (c *Consumer) Publish(ctx context.Context, messages []relay.Message) []error {
 	c.started.Store(true)
 	c.identity.Reached(ctx)
+	c.reportIfHidden(ctx, messages)
 	if handling.CallOf(ctx).Batch {
 		err := c.attempt(ctx, messages...)
 		return slices.Repeat([]error{err}, len(messages))

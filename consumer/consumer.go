@@ -132,6 +132,7 @@ type Consumer struct {
 	budget     *budget
 	receipts   receipts
 	notes      notes
+	hidden     hiddenLog
 }
 
 // Open returns a consumer with its own outbox in db. The tables have cfg.Name as their prefix. Open
@@ -235,7 +236,7 @@ func (c Config) withDefaults(o *outbox.Outbox, log *slog.Logger) Config {
 		c.UnknownWait = cmp.Or(c.UnknownWait, defaultUnknownWait)
 	}
 	r := &c.Relay
-	if unordered, ok := c.Source.(receive.Unordered); ok && c.Revisions {
+	if unordered, ok := receive.As[receive.Unordered](c.Source); ok && c.Revisions {
 		c.Source = unordered.AllowUnordered()
 	}
 	if c.Source != nil {

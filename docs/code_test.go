@@ -14,10 +14,11 @@ import (
 // Each paragraph of Go on these pages is quoted from code that is compiled and tested.
 func TestPagesQuoteTestedCode(t *testing.T) {
 	for page, patterns := range map[string][]string{
-		"../README.md": {"../examples/quickstart/main.go"},
-		"producing.md": {"../examples/producer/*.go"},
-		"embedding.md": {"embedding_test.go", "../examples/embedding/orders.go"},
-		"handlers.md":  {"../examples/handlers/*.go"},
+		"../README.md":  {"../examples/quickstart/main.go"},
+		"producing.md":  {"../examples/producer/*.go"},
+		"embedding.md":  {"embedding_test.go", "../examples/embedding/orders.go"},
+		"middleware.md": {"../relay/example_wrap_test.go", "../receive/wrap_test.go"},
+		"handlers.md":   {"../examples/handlers/*.go"},
 	} {
 		tested := oneLine(sources(t, patterns))
 		quotes := slices.DeleteFunc(blocks(document(t, page), "go"), isProgram)

@@ -142,6 +142,9 @@ func (m *mover) awaitRelays(ctx context.Context) error {
 			return err
 		}
 		if time.Since(began) >= m.cfg.Wait {
+			if len(ob.NoDestination) > 0 {
+				return fmt.Errorf("target: these relays would ignore a control by destination, so stop them or name their destinations: %s", strings.Join(ob.NoDestination, ", "))
+			}
 			return fmt.Errorf("target: these relays have not confirmed a pause, so stop or upgrade them, or apply their grants: %s", strings.Join(late, ", "))
 		}
 		to.box.Wake() //nolint:contextcheck // the signal outlives the call

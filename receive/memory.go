@@ -3,7 +3,10 @@ package receive
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/passthrough"
 )
 
 // Memory is an optional interface of a [Sink]. It lets a source compare the broker's position with what the consumer has
@@ -51,13 +54,31 @@ type Loss struct {
 	Reason string
 }
 
-// MemoryOf returns the sink's memory. If the sink has none, the result has no past, claims to have every
-// delivery, cannot count instances and ignores losses.
+// MemoryOf returns the sink's memory. It looks through wrappers that have a method Unwrap() Sink. If it finds none, the
+// result has no past, claims to have every delivery, cannot count instances and ignores losses.
 func MemoryOf(sink Sink) Memory {
-	if m, ok := sink.(Memory); ok {
-		return m
+	switch s := sink.(type) {
+	case Memory:
+		return s
+	case interface{ Unwrap() Sink }:
+		return MemoryOf(s.Unwrap())
+	default:
+		return noMemory{}
 	}
-	return noMemory{}
+}
+
+// withSinkCheck returns a context for a source. The receiver then logs once if the source cannot reach its memory.
+func (r *Receiver) withSinkCheck(ctx context.Context) context.Context {
+	report := sync.OnceFunc(func() {
+		r.log.ErrorContext(ctx, "a wrapper hides the receiver from its source, so lost messages may go unreported",
+			"remedy", "use receive.Wrap, or give the sink's wrapper a method Unwrap() receive.Sink")
+	})
+	return passthrough.WithSinkCheck(ctx, func(seen any) {
+		sink, _ := seen.(Sink)
+		if _, hidden := MemoryOf(sink).(noMemory); hidden {
+			report()
+		}
+	})
 }
 
 type noMemory struct{}

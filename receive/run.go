@@ -29,8 +29,8 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 	if source == nil {
 		return fmt.Errorf("receive: %w: source is required", outbox.ErrInvalid)
 	}
-	if _, starts := source.(Starter); !starts && !r.cfg.Start.IsZero() {
-		return fmt.Errorf("receive: %w: %s cannot start at a time: leave out the start", outbox.ErrInvalid, source)
+	if _, starts := As[Starter](source); !starts && !r.cfg.Start.IsZero() {
+		return fmt.Errorf("receive: %w: %s cannot start at a time: leave out the start, or use receive.Wrap if it wraps a source that can", outbox.ErrInvalid, source)
 	}
 	prepare := func(ctx context.Context) (err error) {
 		source, err = r.prepare(ctx, source)
@@ -52,10 +52,12 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 	reports.Go(func() { r.keepReporting(ctx) })
 	reports.Go(func() { r.maintain(ctx) })
 
+	receiving := position.WithKeeper(ctx, keeper{r.positions, r})
+	receiving = r.withSinkCheck(receiving)
 	for failures := 1; ; failures++ {
 		s := &session{r: r}
 		began := time.Now()
-		err := source.Receive(position.WithKeeper(ctx, keeper{r.positions, r}), s)
+		err := source.Receive(receiving, s)
 		if ctx.Err() != nil {
 			return nil
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/position"
 )
 
@@ -28,6 +29,9 @@ type refusal struct {
 func (s *session) Consumer() string { return s.r.cfg.Name }
 
 func (s *session) Store(ctx context.Context, deliveries []Delivery) error {
+	if passthrough.Insists(ctx) {
+		return s.Insist(ctx, deliveries)
+	}
 	return s.store(ctx, batch{messages: s.decode(deliveries), moves: position.Pending(ctx)})
 }
 

@@ -17,6 +17,8 @@ import (
 //
 // Repeating messages is harmless, even while another instance stores them. So a source needs no fence
 // against an instance that has stalled.
+//
+// To add logs or metrics to a source, use [Wrap]. A wrapper type of your own needs a method Unwrap() Source; see [As].
 type Source interface {
 	// Receive connects and passes messages to sink until ctx ends or anything fails, Store included. Then it
 	// disconnects, so that another instance can take over, and returns the error. It need not retry: the receiver
@@ -60,7 +62,7 @@ type Sink interface {
 // Insister is an optional interface of a [Sink]. A receiver's sink implements it. It suits a source whose broker counts
 // deliveries, and which therefore keeps its messages while the database fails.
 type Insister interface {
-	// Insist is like [Sink.Store], but reports a failure itself and tries again. It fails only if ctx ends.
+	// Insist is like [Sink.Store], but reports a failure itself and tries again. It fails only if ctx ends, or [Middleware] fails.
 	Insist(ctx context.Context, deliveries []Delivery) error
 }
 

@@ -40,7 +40,7 @@ func (r *Receiver) prepare(ctx context.Context, source Source) (Source, error) {
 // atStart returns the source, set to the consumer's start. The receivers' reports carry that start from one run to
 // the next, and show whether the consumer is new, if they could be read.
 func (r *Receiver) atStart(ctx context.Context, source Source, earlier []outbox.ReceiverState, reportsRead bool) Source {
-	starter, ok := source.(Starter)
+	starter, ok := As[Starter](source)
 	if !ok {
 		return source
 	}

@@ -100,13 +100,16 @@ func (r *Relay) handlers() control.Handlers {
 
 func (r *Relay) publisherType() string { return fmt.Sprintf("%T", r.publisher) }
 
+// consumerPublisher matches a consumer, which this package cannot import.
+type consumerPublisher interface {
+	Classifier
+	Outbox() *outbox.Outbox
+}
+
 // consumerIn returns the consumer that p is, wraps or routes to, or nil if p shows none.
 func consumerIn(p Publisher) *handling.Consumer {
 	switch p := p.(type) {
-	case interface {
-		Classifier
-		Outbox() *outbox.Outbox
-	}:
+	case consumerPublisher:
 		if rules := p.Classify("", "").Rules; rules != nil {
 			return rules.Consumer
 		}

@@ -31,7 +31,7 @@ func (d *driver) confirm() {
 		return
 	}
 	c.running = true
-	f := control.Follower{Stamp: stamp, Sleeps: d.isDrain()}
+	f := control.Follower{Stamp: stamp, Sleeps: d.isDrain(), NoDestination: !r.knowsDestinations()}
 	d.start(func() func() {
 		ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease/3)
 		defer cancel()
@@ -50,6 +50,14 @@ func (d *driver) confirm() {
 			c.renewAt = d.now.Add(recheckEvery)
 		}
 	})
+}
+
+// knowsDestinations reports whether the relay can tell which messages a rule by destination covers. A
+// publisher that names none may be a wrapper around a router. A consumer is known to have none.
+func (r *Relay) knowsDestinations() bool {
+	_, names := As[Destinations](r.publisher)
+	_, handles := As[consumerPublisher](r.publisher)
+	return names || handles || r.cfg.Destination != ""
 }
 
 // confirmationDue reports whether the stamp needs a confirmation, and one may begin.

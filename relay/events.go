@@ -97,6 +97,8 @@ type (
 	// all that are in force. Calls that began earlier may still be under way.
 	Controlled struct {
 		Controls []outbox.Control
+		// NoDestination reports whether the relay knows no destination, and so ignores the controls that name one.
+		NoDestination bool
 	}
 	// Suspected reports a message whose last publish never ended, after an earlier crash in its lane. The relay is about
 	// to publish it alone. If the process ends again, that costs the message an attempt.

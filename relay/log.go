@@ -10,6 +10,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
@@ -127,7 +128,7 @@ func (l *Log) Observe(e Event) {
 		l.repeats.add(lineKind{slog.LevelWarn, "message has expired", ""}, append(l.message(e.Message),
 			"type", e.Type, "deadline", e.Deadline, "see", "outbox find "+e.ID.String()+l.flags)...)
 	case Controlled:
-		l.controlled(e.Controls)
+		l.controlled(e)
 	case Suspected: // never condensed: this may be the process's last line
 		log(slog.LevelWarn, "message may have ended a process, and is tried alone", append(l.message(e.Message), "type", e.Type)...)
 	case Settled:
@@ -185,11 +186,15 @@ func (l *Log) attempted(e Attempted) {
 }
 
 // controlled logs the controls that are in force.
-func (l *Log) controlled(controls []outbox.Control) {
-	if len(controls) == 0 {
+func (l *Log) controlled(e Controlled) {
+	if len(e.Controls) == 0 {
 		l.log.Info("nothing is paused or paced any more")
 	}
-	for _, c := range controls {
+	for _, c := range e.Controls {
+		if c.Destination != "" && e.NoDestination {
+			l.log.Error("control is ignored, because the relay knows no destination", "scope", c.String(), "remedy", control.NoDestinationRemedy)
+			continue
+		}
 		args := []any{"scope", c.String(), "paused", c.Paused}
 		if c.Paused {
 			args = append(args, "by", c.Who, "reason", c.Why)

@@ -36,8 +36,9 @@ type Message struct {
 
 // Publisher hands messages to a broker.
 //
-// A publisher that wraps a consumer should have a method Unwrap that returns a Publisher or a []Publisher.
-// The relay then knows from its start that it calls handlers.
+// To add logs or metrics to a publisher, use [Wrap]. A wrapper type of your own needs a method Unwrap() Publisher, or it
+// hides the optional interfaces; see [As]. One that wraps several publishers implements those interfaces itself. Its
+// Unwrap returns a []Publisher, so that the relay finds a consumer among them.
 type Publisher interface {
 	// Publish returns one result per message, in the same order. nil means the broker has
 	// durably accepted the message, and a nil slice means it accepted all. Mark errors with
@@ -84,7 +85,7 @@ type Class struct {
 	Name string
 	// CountsTimeouts makes Config.PublishTimeout cost an attempt, as suits a handler. Otherwise a timeout is an outage.
 	CountsTimeouts bool
-	// Rules holds the settings of a consumer's handler. A publisher that wraps a consumer passes it on.
+	// Rules holds the settings of a consumer's handler. A wrapper that has its own Classify passes it on.
 	Rules *handling.Rules
 }
 

@@ -77,7 +77,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	if o == nil || p == nil {
 		return nil, fmt.Errorf("new relay: %w: outbox and publisher are required", outbox.ErrInvalid)
 	}
-	if p, ok := p.(Retrier); ok {
+	if p, ok := As[Retrier](p); ok {
 		attempts, most := p.RetryDefaults()
 		cfg.MaxAttempts = cmp.Or(cfg.MaxAttempts, attempts)
 		cfg.RetryMax = cmp.Or(cfg.RetryMax, most)
@@ -103,16 +103,16 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	r.roster, r.peers.none = dialect.As[dialect.Roster](r.store)
 	r.controller, _ = dialect.As[dialect.Controller](r.store)
 	r.rounder, _ = r.store.(dialect.Rounder)
-	if p, ok := p.(Orderer); ok {
+	if p, ok := As[Orderer](p); ok {
 		r.ordered = p.KeepsOrder()
 	}
-	r.serial, _ = p.(Serial)
-	r.classifier, _ = p.(Classifier)
+	r.serial, _ = As[Serial](p)
+	r.classifier, _ = As[Classifier](p)
 	r.consumer = consumerIn(p)
 	calls := r.setLimits()
 	destination := func(string) string { return "" }
 	r.gates = gate.New(func(string) string { return cfg.Destination })
-	if p, ok := p.(Destinations); ok {
+	if p, ok := As[Destinations](p); ok {
 		destination = p.Destination
 		r.gates = gate.New(p.Destination)
 	}

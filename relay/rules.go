@@ -125,7 +125,7 @@ func (d *driver) follow(rules []control.Rule) {
 	for _, h := range d.holds {
 		h.window.Regroup(func(it *window.Item) { it.Gate = r.gates.Of(it.Row.Topic, it.Row.Type) })
 	}
-	var e Controlled
+	e := Controlled{NoDestination: !r.knowsDestinations()}
 	for i := range rules {
 		if rule := &rules[i]; rule.InForce(now) {
 			c := outbox.Control{Scope: outbox.Scope(rule.Scope), Paused: rule.Paused(now), Rate: rule.Rate, MaxAge: rule.MaxAge}

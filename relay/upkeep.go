@@ -24,7 +24,7 @@ func (r *Relay) upkeep(ctx context.Context) {
 
 // probeBroker reports what a [Prober] finds. If the run ends first, it still waits a moment for the answer.
 func (r *Relay) probeBroker(ctx context.Context) {
-	p, ok := r.publisher.(Prober)
+	p, ok := As[Prober](r.publisher)
 	if !ok {
 		return
 	}

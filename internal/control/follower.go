@@ -24,9 +24,14 @@ type Follower struct {
 	Stamp int64 `json:"-"`
 	// Sleeps reports whether the relay stops polling while it has no work. It then reads the rules before its next claim.
 	Sleeps bool `json:"sleeps,omitempty"`
+	// NoDestination reports whether the relay cannot tell where its messages go, so that no rule by destination covers them.
+	NoDestination bool `json:"no_destination,omitempty"`
 	// At is when it confirmed, by the database's clock. [Confirm] sets it.
 	At time.Time `json:"at"`
 }
+
+// NoDestinationRemedy is the remedy for [Follower.NoDestination].
+const NoDestinationRemedy = "select by topic instead; in Go, give a router's wrapper a method Unwrap (relay.Wrap), or set relay.Config.Destination for a single broker"
 
 // Followers returns the confirmations, by owner.
 func Followers(ctx context.Context, c dialect.Controller, db dialect.DB) (map[string]Follower, error) {
@@ -64,6 +69,13 @@ func Confirm(ctx context.Context, c dialect.Controller, roster dialect.Roster, d
 	}
 	if err != nil {
 		return err
+	}
+	if before, ok := all[owner]; ok && before.NoDestination != f.NoDestination {
+		// An earlier run has left the entry, and a swap cannot change only its value.
+		if err := remove(ctx, c, db, owner, before); err != nil {
+			return err
+		}
+		delete(all, owner)
 	}
 	old := int64(0)
 	if before, ok := all[owner]; ok {

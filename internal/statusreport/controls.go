@@ -36,7 +36,7 @@ func ReadControls(ctx context.Context, o *outbox.Outbox, s outbox.Stats, waits W
 		return c, err
 	}
 	relays, err := o.Relays(ctx)
-	served := err != nil || isServed(ctx, o, relays, c.Unaware) // in doubt, assume that a relay runs
+	served := err != nil || isServed(ctx, o, relays, readNoControls(c.Obedience)) // in doubt, assume that a relay runs
 	if s.Shelved > 0 {
 		// A lane counts as served for a while after its relay has left.
 		running := served && (len(relays) > 0 || control.HasRelay(ctx, o.Store(), o.DB()))
@@ -70,7 +70,7 @@ func (c Controls) Warnings() (list []string) {
 		}
 	}
 	if len(c.List) > 0 && len(c.Unaware) > 0 {
-		list = append(list, WillNotObey(c.Unaware))
+		list = append(list, WillNotObey(c.Obedience))
 	}
 	if len(c.List) > 0 && len(c.Pending) > 0 && c.Changed > slowToConfirm {
 		list = append(list, fmt.Sprintf("%s did not confirm the change of %s ago, and may not follow it: see the log, and restart a relay that hangs",
@@ -83,9 +83,21 @@ func (c Controls) Warnings() (list []string) {
 }
 
 // WillNotObey describes the relays of [outbox.Obedience.Unaware], and the remedy.
-func WillNotObey(unaware []string) string {
-	return Relays(unaware) + " will not obey pauses, paces or deadlines: upgrade or stop a relay of an older release; " +
-		"for one of this release, apply `outbox schema --grants` again, and give it 30 seconds"
+func WillNotObey(ob outbox.Obedience) string {
+	var parts []string
+	if owners := readNoControls(ob); len(owners) > 0 {
+		parts = append(parts, Relays(owners)+" will not obey pauses, paces or deadlines: upgrade or stop a relay of an older release; "+
+			"for one of this release, apply `outbox schema --grants` again, and give it 30 seconds")
+	}
+	if len(ob.NoDestination) > 0 {
+		parts = append(parts, Relays(ob.NoDestination)+" cannot tell where messages go, and will not obey a control by destination: "+control.NoDestinationRemedy)
+	}
+	return strings.Join(parts, "; ")
+}
+
+// readNoControls returns the relays that ignore all controls.
+func readNoControls(ob outbox.Obedience) []string {
+	return slices.DeleteFunc(slices.Clone(ob.Unaware), func(owner string) bool { return slices.Contains(ob.NoDestination, owner) })
 }
 
 // Relays names one or more relays in a sentence.

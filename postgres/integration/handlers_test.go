@@ -220,6 +220,23 @@ func TestNativeTransactionEndsWithItsContext(t *testing.T) {
 
 // A handler at its limit leaves the other calls to other types, even those behind its backlog.
 func TestHandlersOwnConcurrency(t *testing.T) {
+	testOwnConcurrency(t, (*consumer.Consumer).Run)
+}
+
+func TestHandlersOwnConcurrencyBehindAWrapper(t *testing.T) {
+	testOwnConcurrency(t, func(c *consumer.Consumer, ctx context.Context) error {
+		wrapped := relay.Wrap(c, func(ctx context.Context, messages []relay.Message, next relay.Publisher) []error {
+			return next.Publish(ctx, messages)
+		})
+		r, err := relay.New(c.Outbox(), wrapped, relay.Config{Batch: 8, UntilEmpty: true})
+		if err != nil {
+			return err
+		}
+		return r.Run(ctx)
+	})
+}
+
+func testOwnConcurrency(t *testing.T, run func(*consumer.Consumer, context.Context) error) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		c := f.Consumer(f.Box(f.DB), consumer.Config{Handlers: consumer.Settings{Timeout: time.Hour}, Relay: relay.Config{Batch: 8}})
 		var running, other atomic.Int64
@@ -246,7 +263,7 @@ func TestHandlersOwnConcurrency(t *testing.T) {
 		f.OK(errors.Join(c.Receiver().Publish(t.Context(), []relay.Message{{Message: outbox.Message{ID: [16]byte{1}, Type: "other"}}})...))
 		ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
 		defer cancel()
-		f.OK(errors.Join(c.Run(ctx), c.Receiver().Close()))
+		f.OK(errors.Join(run(c, ctx), c.Receiver().Close()))
 		f.Is("done", f.Count(`SELECT COUNT(*) FROM {done}`), 61)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -26,12 +27,16 @@ type SourceConfig struct {
 
 // Source is a [receive.Source] that reads Kafka topics as a member of a consumer group.
 type Source struct {
+	appliesSettings
 	cfg     SourceConfig
 	brokers string
 	options []kgo.Opt
 	start   int64 // where a new consumer begins, in Unix milliseconds
 	commits *commitHealth
 }
+
+// appliesSettings keeps the embedded field private.
+type appliesSettings = passthrough.Applies
 
 // NewSource returns a source. It takes brokers and options as [Connect] does, and does no I/O.
 //
@@ -90,8 +95,19 @@ func (s *Source) StartingAt(t time.Time) receive.Source {
 	return &Source{cfg: s.cfg, brokers: s.brokers, commits: new(commitHealth), options: s.options, start: max(0, t.UnixMilli())}
 }
 
+// with returns a copy of s with the settings.
+func (s *Source) with(settings passthrough.Settings) *Source {
+	changed := *s
+	if !settings.Start.IsZero() {
+		changed.start = max(0, settings.Start.UnixMilli())
+	}
+	return &changed
+}
+
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
+	passthrough.CheckSink(ctx, sink)
+	s = s.with(passthrough.SettingsOf(ctx))
 	group := cmp.Or(s.cfg.Group, sink.Consumer())
 	tracker := track.New(ctx, sink)
 	var topics map[string]topicID

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/redact"
 	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
@@ -34,6 +35,7 @@ type SourceConfig struct {
 
 // Source receives from a JetStream stream. It is a [receive.Source].
 type Source struct {
+	appliesSettings
 	servers string
 	cfg     SourceConfig
 	options []nats.Option
@@ -41,6 +43,9 @@ type Source struct {
 	// presence outlasts a connection, so that a change of leaders raises no alarm.
 	presence *presence
 }
+
+// appliesSettings keeps the embedded field private.
+type appliesSettings = passthrough.Applies
 
 var _ receive.Source = (*Source)(nil)
 
@@ -104,8 +109,19 @@ func (s *Source) StartingAt(t time.Time) receive.Source {
 	return &later
 }
 
+// with returns a copy of s with the settings.
+func (s *Source) with(settings passthrough.Settings) *Source {
+	changed := *s
+	if !settings.Start.IsZero() {
+		changed.start = settings.Start
+	}
+	return &changed
+}
+
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
+	passthrough.CheckSink(ctx, sink)
+	s = s.with(passthrough.SettingsOf(ctx))
 	link, broken := context.WithCancelCause(ctx)
 	defer broken(nil)
 	err := s.receive(ctx, link, broken, sink)

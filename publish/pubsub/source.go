@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/publish/internal/pull"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -30,11 +31,15 @@ type SourceConfig struct {
 //
 // The topic of a message that names none is the subscription's name.
 type Source struct {
+	appliesSettings
 	cfg       SourceConfig
 	api       *api
 	unordered bool
 	warned    *sync.Map // the warnings that were logged
 }
+
+// appliesSettings keeps the embedded field private.
+type appliesSettings = passthrough.Applies
 
 var (
 	_ receive.Source    = (*Source)(nil)
@@ -75,13 +80,20 @@ func (s *Source) String() string {
 
 // AllowUnordered implements [receive.Unordered].
 func (s *Source) AllowUnordered() receive.Source {
-	allowing := *s
-	allowing.unordered = true
-	return &allowing
+	return s.with(passthrough.Settings{Unordered: true})
+}
+
+// with returns a copy of s with the settings.
+func (s *Source) with(settings passthrough.Settings) *Source {
+	changed := *s
+	changed.unordered = s.unordered || settings.Unordered
+	return &changed
 }
 
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
+	passthrough.CheckSink(ctx, sink)
+	s = s.with(passthrough.SettingsOf(ctx))
 	q := &subscription{Source: s, sink: sink, name: cmp.Or(s.cfg.Subscription, sink.Consumer()), joined: receive.MemoryOf(sink).Past().Joined}
 	if err := checkName(q.name); err != nil {
 		return fmt.Errorf("pubsub source: the consumer's name %w: name the subscription", err)

@@ -12,6 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -73,6 +74,7 @@ func (s *Source) String() string {
 
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
+	passthrough.CheckSink(ctx, sink)
 	cfg := s.cfg
 	cfg.Queue, cfg.Logger = cmp.Or(cfg.Queue, sink.Consumer()), cmp.Or(cfg.Logger, slog.Default())
 	r := &reader{SourceConfig: cfg, sink: sink, valve: newValve(), connect: s.connect, warned: &s.warned}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -31,12 +32,16 @@ type SourceConfig struct {
 
 // Source receives from Redis streams. It is a [receive.Source].
 type Source struct {
+	appliesSettings
 	cfg    SourceConfig
 	where  string
 	server string // a hash of the address and the database number
 	start  time.Time
 	open   func(connections int) redis.UniversalClient
 }
+
+// appliesSettings keeps the embedded field private.
+type appliesSettings = passthrough.Applies
 
 var _ receive.Source = (*Source)(nil)
 
@@ -108,8 +113,19 @@ func (s *Source) StartingAt(t time.Time) receive.Source {
 	return &later
 }
 
+// with returns a copy of s with the settings.
+func (s *Source) with(settings passthrough.Settings) *Source {
+	changed := *s
+	if !settings.Start.IsZero() {
+		changed.start = settings.Start
+	}
+	return &changed
+}
+
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
+	passthrough.CheckSink(ctx, sink)
+	s = s.with(passthrough.SettingsOf(ctx))
 	client := s.open(len(s.cfg.Streams) + 1)
 	disconnect := func() { _ = client.Close() }
 	defer disconnect()

@@ -18,7 +18,7 @@ func (r *Router) Probe(ctx context.Context) (relay.Broker, error) {
 	seen := make(map[string]bool)
 	var probes sync.WaitGroup
 	for i, route := range r.routes {
-		if p, ok := route.Publisher.(relay.Prober); ok && !seen[route.Name] {
+		if p, ok := relay.As[relay.Prober](route.Publisher); ok && !seen[route.Name] {
 			seen[route.Name] = true
 			probes.Go(func() {
 				defer func() {

@@ -99,7 +99,7 @@ func New(routes ...Route) (*Router, error) {
 		} else {
 			r.exact[route.Pattern] = route
 		}
-		o, ok := route.Publisher.(relay.Orderer)
+		o, ok := relay.As[relay.Orderer](route.Publisher)
 		r.ordered = r.ordered && ok && o.KeepsOrder()
 	}
 	slices.SortStableFunc(r.prefixes, func(a, b *Route) int { return len(b.Pattern) - len(a.Pattern) })
@@ -134,7 +134,7 @@ func (r *Router) Destination(topic string) string {
 	if route == nil {
 		return ""
 	}
-	if d, ok := route.Publisher.(relay.Destinations); ok {
+	if d, ok := relay.As[relay.Destinations](route.Publisher); ok {
 		return route.Name + "/" + d.Destination(topic)
 	}
 	return route.Name
@@ -149,14 +149,14 @@ func (r *Router) OneByOne(topic string) bool {
 	if route == nil {
 		return false
 	}
-	s, ok := route.Publisher.(relay.Serial)
+	s, ok := relay.As[relay.Serial](route.Publisher)
 	return ok && s.OneByOne(topic)
 }
 
 // Classify implements [relay.Classifier] by asking the topic's publisher. If several routes have one publisher, they share its classes.
 func (r *Router) Classify(topic, messageType string) relay.Class {
 	if route := r.route(topic); route != nil {
-		if c, ok := route.Publisher.(relay.Classifier); ok {
+		if c, ok := relay.As[relay.Classifier](route.Publisher); ok {
 			return c.Classify(topic, messageType)
 		}
 	}
@@ -167,7 +167,7 @@ func (r *Router) Classify(topic, messageType string) relay.Class {
 // router returns the highest values among its publishers.
 func (r *Router) RetryDefaults() (maxAttempts int, retryMax time.Duration) {
 	for _, route := range r.routes {
-		if p, ok := route.Publisher.(relay.Retrier); ok {
+		if p, ok := relay.As[relay.Retrier](route.Publisher); ok {
 			attempts, most := p.RetryDefaults()
 			maxAttempts, retryMax = max(maxAttempts, attempts), max(retryMax, most)
 		}
@@ -184,12 +184,12 @@ func (r *Router) Unwrap() []relay.Publisher {
 	return publishers
 }
 
-// Close closes the publishers that are io.Closers.
+// Close closes the publishers that are, or wrap, an [io.Closer].
 func (r *Router) Close() error {
 	var errs []error
 	var closed []io.Closer
 	for _, route := range r.routes {
-		c, ok := route.Publisher.(io.Closer)
+		c, ok := relay.As[io.Closer](route.Publisher)
 		if !ok || slices.ContainsFunc(closed, func(other io.Closer) bool {
 			return reflect.ValueOf(c).Comparable() && reflect.ValueOf(other).Comparable() && other == c
 		}) {

@@ -175,7 +175,7 @@ func targetWith(t *testing.T, f flaw) Target {
 	dial := func(_ context.Context, addr, topic string) (receive.Source, error) {
 		s := &source{flaw: f, addr: addr, topic: topic, name: uuid.NewString()}
 		if f == "ignores its start" {
-			return lateSource{s}, nil
+			return lateSource{source: s}, nil
 		}
 		return s, nil
 	}

@@ -60,7 +60,10 @@ func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
 		in.source, err = t.target.Network.New(t.Ctx, x.Addr(), t.topic)
 	}
 	t.Must(err, "make a source")
-	if starter, ok := in.source.(receive.Starter); ok && !t.from.IsZero() {
+	if t.decorated {
+		in.source = decorator{in.source}
+	}
+	if starter, ok := receive.As[receive.Starter](in.source); ok && !t.from.IsZero() {
 		in.source = starter.StartingAt(t.from)
 	}
 	ctx, cancel := context.WithCancel(t.Ctx)
@@ -147,3 +150,8 @@ func slow(ctx context.Context, _ []receive.Delivery, _ []*event) error {
 	backoff.Sleep(ctx, rig.PollEvery)
 	return ctx.Err()
 }
+
+// decorator is a user's wrapper of a source.
+type decorator struct{ receive.Source }
+
+func (d decorator) Unwrap() receive.Source { return d.Source }

@@ -34,6 +34,11 @@ var lifeChecks = []check{
 		run:     startAtATime,
 	},
 	{
+		name:    "Start/BehindAWrapper",
+		promise: "the start also holds behind a wrapper with Unwrap, if receive.As finds a Starter there",
+		run:     startBehindAWrapper,
+	},
+	{
 		name:    "String/HasNoSecret",
 		promise: "String describes the source in one line, without its secret",
 		run:     stringHasNoSecret,
@@ -86,10 +91,18 @@ func stopWithoutBroker(t *trial) {
 	connected.stop()
 }
 
+func startBehindAWrapper(t *trial) {
+	t.decorated = true
+	startAtATime(t)
+}
+
 func startAtATime(t *trial) {
 	source, err := t.target.New(t.Ctx, t.topic)
 	t.Must(err, "make a source")
-	if _, ok := source.(receive.Starter); !ok {
+	if t.decorated {
+		source = decorator{source}
+	}
+	if _, ok := receive.As[receive.Starter](source); !ok {
 		t.Notef("the source cannot start at a time")
 		return
 	}

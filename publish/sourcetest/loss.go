@@ -117,7 +117,7 @@ func positionVanishes(t *trial) {
 	t.watch() // for late acknowledgements
 	t.Must(t.target.Forget(t.Ctx, t.topic), "make the broker forget the consumer")
 	before := len(t.withBody("forgotten 1"))
-	if _, keepsHistory := t.instances[0].source.(receive.Starter); keepsHistory {
+	if _, keepsHistory := receive.As[receive.Starter](t.instances[0].source); keepsHistory {
 		t.produce(1)
 	}
 	t.start(nil, nil).awaitConnected()

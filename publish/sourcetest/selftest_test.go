@@ -90,6 +90,7 @@ var catches = []catch{
 	{"never reports zero", "Waiting/FollowsTheBacklog", "nothing waits"},
 	{"stays connected", "Stop/Disconnects", "the connections to close"},
 	{"ignores its context", "Stop/WithoutTheBroker", "did not return"},
+	{"ignores its start", "Start/BehindAWrapper", "from before its start"},
 	{"ignores its start", "Start/AtATime", "from before its start"},
 	{"shows its secret", "String/HasNoSecret", "Target.Secret"},
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -31,7 +32,10 @@ type source struct {
 }
 
 // A lateSource claims that it can start at a time.
-type lateSource struct{ *source }
+type lateSource struct {
+	*source
+	passthrough.Applies
+}
 
 func (s lateSource) StartingAt(time.Time) receive.Source { return s }
 

@@ -26,6 +26,7 @@ type trial struct {
 	memory    *memory // of new instances
 	topic     string
 	from      time.Time // if set, where new instances start
+	decorated bool      // new instances wrap their source
 	publisher relay.Publisher
 	instances []*instance
 }

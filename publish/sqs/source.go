@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/arn"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/publish/internal/amazon"
 	"github.com/outbox-suite/outbox/publish/internal/pull"
 	"github.com/outbox-suite/outbox/receive"
@@ -57,10 +58,14 @@ func (c *SourceConfig) check() error {
 
 // Source receives from an SQS queue. It is a [receive.Source].
 type Source struct {
+	appliesSettings
 	cfg       SourceConfig
 	client    *client
 	unordered bool
 }
+
+// appliesSettings keeps the embedded field private.
+type appliesSettings = passthrough.Applies
 
 var _ receive.Unordered = (*Source)(nil)
 
@@ -84,13 +89,20 @@ func (s *Source) String() string {
 
 // AllowUnordered implements [receive.Unordered].
 func (s *Source) AllowUnordered() receive.Source {
-	allowing := *s
-	allowing.unordered = true
-	return &allowing
+	return s.with(passthrough.Settings{Unordered: true})
+}
+
+// with returns a copy of s with the settings.
+func (s *Source) with(settings passthrough.Settings) *Source {
+	changed := *s
+	changed.unordered = s.unordered || settings.Unordered
+	return &changed
 }
 
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
+	passthrough.CheckSink(ctx, sink)
+	s = s.with(passthrough.SettingsOf(ctx))
 	if !s.unordered && !amazon.IsFIFO(s.cfg.Queue) {
 		return fmt.Errorf("sqs source: queue %s is a standard queue by its name, and does not keep order: name a queue that ends in .fifo, give the consumer revisions, "+
 			"or add unordered=true to the URL (AllowUnordered) if order does not matter", s.cfg.Queue)

@@ -45,7 +45,8 @@ func TestOtherProducers(t *testing.T) {
 		source, err := r.source(r.Address, topic)
 		check(t, err)
 		if r.standard {
-			source = source.(receive.Unordered).AllowUnordered()
+			unordered, _ := receive.As[receive.Unordered](decorator{source})
+			source = unordered.AllowUnordered()
 		}
 		receiver := run(t, o, source)
 		await.True(t, "all messages to be stored", func() bool { return receiver.State().Stored == int64(len(bodies)) })
@@ -107,3 +108,8 @@ func (r route) outlastsDatabase(t *testing.T, deadline time.Duration) bool {
 	await.True(t, "both messages to be stored", func() bool { return receiver.State().Stored == 2 || spent() })
 	return !spent()
 }
+
+// decorator is a user's wrapper of a source.
+type decorator struct{ receive.Source }
+
+func (d decorator) Unwrap() receive.Source { return d.Source }

@@ -73,7 +73,8 @@ func (c *cloud) receive(t *testing.T, o *outbox.Outbox, subscription string, uno
 	must(t, err)
 	var source receive.Source = own
 	if unordered {
-		source = own.AllowUnordered()
+		wrapped, _ := receive.As[receive.Unordered](decorator{own})
+		source = wrapped.AllowUnordered()
 	}
 	r := new(receiver)
 	r.Receiver, err = receive.New(o, receive.Config{Name: subscription, Logger: slog.New(slog.NewTextHandler(&r.log, nil))})
@@ -171,3 +172,8 @@ func testLosses(t *testing.T, c *cloud) {
 	r.logs(t, "messages are lost")
 	r.logs(t, "has vanished")
 }
+
+// decorator is a user's wrapper of a source.
+type decorator struct{ receive.Source }
+
+func (d decorator) Unwrap() receive.Source { return d.Source }

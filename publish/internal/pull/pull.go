@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -108,7 +109,7 @@ func (l loop) store(ctx context.Context, deliveries []receive.Delivery, handles 
 	if insister, ok := l.sink.(receive.Insister); ok {
 		return insister.Insist(ctx, deliveries)
 	}
-	return l.sink.Store(ctx, deliveries)
+	return l.sink.Store(passthrough.WithInsist(ctx), deliveries) // the sink may wrap a receiver's
 }
 
 // ack outlasts ctx a little. Otherwise each stop would hold up the batch's keys until its deadline.

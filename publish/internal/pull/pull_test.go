@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/publish/internal/pull"
 	"github.com/outbox-suite/outbox/receive"
@@ -90,6 +91,14 @@ var errDown = errors.New("down")
 
 func refuse(context.Context) error { return errDown }
 
+// wrapped is the Store of a wrapper around a receiver whose database fails.
+func wrapped(ctx context.Context) error {
+	if passthrough.Insists(ctx) {
+		return slow(ctx)
+	}
+	return errDown
+}
+
 func TestWaitingSpendsNoDelivery(t *testing.T) {
 	for name, c := range map[string]struct {
 		sink  receive.Sink
@@ -98,6 +107,7 @@ func TestWaitingSpendsNoDelivery(t *testing.T) {
 	}{
 		"FullBacklog":     {sink(slow), func(*queue) {}, context.DeadlineExceeded},
 		"FailingDatabase": {insister{refuse}, func(*queue) {}, context.DeadlineExceeded},
+		"WrappedReceiver": {sink(wrapped), func(*queue) {}, context.DeadlineExceeded},
 		"FailedCheck":     {sink(slow), func(q *queue) { q.checkErr = errDown }, errDown},
 		"FailedExtension": {sink(slow), func(q *queue) { q.extendErr = errDown }, errDown},
 	} {

@@ -30,6 +30,7 @@ func Open(p *cli.Process, url, source string, cfg *relay.Config, log *slog.Logge
 		return nil, cli.Usage(err)
 	case IsDatabase(url):
 		cfg.Source = cmp.Or(cfg.Source, source)
+		cfg.Destination = cmp.Or(cfg.Destination, noDestination)
 		publisher, err := openDatabase(newURL(p, url), url)
 		return publisher, cli.Usage(err)
 	case !strings.Contains(url, ":"):
@@ -37,7 +38,7 @@ func Open(p *cli.Process, url, source string, cfg *relay.Config, log *slog.Logge
 	case kindOf(url).publisher == nil:
 		return nil, cli.Usagef("publisher is unknown: use one of\n%s", Forms())
 	}
-	cfg.Destination = cmp.Or(cfg.Destination, firstHost(url))
+	cfg.Destination = cmp.Or(cfg.Destination, firstHost(url), noDestination)
 	if System(url) == "webhook" {
 		cfg.PublishSize = cmp.Or(cfg.PublishSize, 1) // so that the publish timeout bounds one request
 	}
@@ -46,6 +47,9 @@ func Open(p *cli.Process, url, source string, cfg *relay.Config, log *slog.Logge
 	publisher, err := kindOf(url).publisher(b, source)
 	return publisher, cli.Usage(err)
 }
+
+// noDestination is the destination of a publisher without a host. A relay needs a name to confirm a pause of another destination.
+const noDestination = "(none)"
 
 // firstHost returns the first host of a publisher's URL, in lower case and with any port. It returns "" if
 // there is none, or if the host could be a part of the credentials.
@@ -84,7 +88,7 @@ func System(publish string) string {
 
 // LogDestination logs the name that --destination must have to select a relay's messages, if there is one.
 func LogDestination(ctx context.Context, log *slog.Logger, name string, args ...any) {
-	if name != "" && log != nil {
+	if name != noDestination && log != nil {
 		log.With(args...).InfoContext(ctx, "relay has a destination", "destination", name)
 	}
 }

@@ -60,6 +60,17 @@ func refusesURL(t *testing.T, env map[string]string, url, want string) {
 	}
 }
 
+// A relay without a destination's name would confirm no pause by destination.
+func TestPublishersWithoutAHostHaveADestination(t *testing.T) {
+	for _, url := range []string{"discard:", "sqlite:" + t.TempDir() + "/in.db"} {
+		var cfg relay.Config
+		_, err := Open(&cli.Process{Getenv: func(string) string { return "" }}, url, "/shop", &cfg, nil)
+		if err != nil || cfg.Destination == "" {
+			t.Errorf("%s: got the destination %q and the error %v", url, cfg.Destination, err)
+		}
+	}
+}
+
 func TestOptionsAreRefused(t *testing.T) {
 	cmdtest.MadeUpAWS(t)
 	ca, _ := cmdtest.Authority(t)

@@ -141,7 +141,7 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 	case len(now.List) > 0:
 		now.Obedience, err = obedience(ctx, o, at)
 		if len(now.Unaware) > 0 {
-			warnings = append(warnings, statusreport.WillNotObey(now.Unaware))
+			warnings = append(warnings, statusreport.WillNotObey(now.Obedience))
 		}
 	}
 	if !a.lifted {

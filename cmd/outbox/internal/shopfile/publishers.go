@@ -32,7 +32,7 @@ func (c *client) transactionalID() string {
 // Otherwise it returns nil. Entries that share a publisher thus probe its broker only once.
 func (s *Served) Unprobed() (prober relay.Prober) {
 	if s.client != nil && !s.client.probed {
-		prober, _ = s.Publisher.(relay.Prober)
+		prober, _ = relay.As[relay.Prober](s.Publisher)
 		s.client.probed = true
 	}
 	return prober
