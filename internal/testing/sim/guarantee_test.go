@@ -55,7 +55,7 @@ var guarantee = [...]struct {
 }{
 	isNew:   {"the message is new", "one poll", func(s *situation) time.Duration { return s.poll() }},
 	isRetry: {"the message is a retry that is due", "two polls", func(s *situation) time.Duration { return 2 * s.poll() }},
-	probe:   {"an outage has paused the retries of its class", "`BreakerMax`", func(s *situation) time.Duration { return s.BreakerMax }},
+	probe:   {"an outage has opened the breaker of its class", "`BreakerMax`", func(s *situation) time.Duration { return s.BreakerMax }},
 	paused: {"other retries of its class keep failing", "20 × `BreakerMax` + 3 × the outage's length", func(s *situation) time.Duration {
 		return 20*s.BreakerMax + 3*s.outage
 	}},

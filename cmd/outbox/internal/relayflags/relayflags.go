@@ -84,8 +84,8 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 	})
 	duration(&c.Relay.Lease, "lease", "the `duration`, 1s or more, after which other relays take over a dead relay's lanes (default 15s)")
 	duration(&c.Relay.Turn, "turn", "the `duration` for which a relay keeps a busy lane at a time (default 2s)")
-	duration(&c.Relay.PollMin, "poll-min", "the `duration` of the first pause after a poll that found nothing (default 25ms)")
-	duration(&c.Relay.PollMax, "poll-max", "the `duration` of the longest pause between polls (default 1s)")
+	duration(&c.Relay.PollMin, "poll-min", "the `duration` of the first wait after a poll that found nothing (default 25ms)")
+	duration(&c.Relay.PollMax, "poll-max", "the `duration` of the longest wait between polls (default 1s)")
 	fs.BoolVar(&c.Relay.Listen, "listen", false, "also wake up on the engine's notifications, if it has any, such as LISTEN/NOTIFY")
 	fs.BoolVar(&c.Tail, "tail", false, "also wake up on new messages in PostgreSQL's write-ahead log; see docs/tail.md")
 	duration(&c.Relay.PublishTimeout, "publish-timeout", "the longest `duration` of one call of the publisher (default 10s)")
@@ -94,8 +94,8 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 	cli.NumberFlag(fs, &c.Relay.MaxAttempts, "max-attempts", "the `number` of failed attempts after which a message becomes a dead letter (default 20; webhooks 160, about three days)")
 	duration(&c.Relay.RetryMin, "retry-min", "the longest `duration` of the first backoff; it doubles with each retry, and jitter picks a random delay below it (default 1s)")
 	duration(&c.Relay.RetryMax, "retry-max", "the `duration` at which the exponential backoff stops doubling (default 5m, webhooks 1h)")
-	duration(&c.Relay.BreakerMin, "breaker-min", "the `duration` for which the circuit breaker first pauses retries when the broker is unavailable (default 500ms)")
-	duration(&c.Relay.BreakerMax, "breaker-max", "the `duration` of the circuit breaker's longest pause; a webhook's Retry-After may be longer (default 30s)")
+	duration(&c.Relay.BreakerMin, "breaker-min", "the `duration` for which the circuit breaker first delays retries when the broker is unavailable (default 500ms)")
+	duration(&c.Relay.BreakerMax, "breaker-max", "the `duration` of the circuit breaker's longest delay; a webhook's Retry-After may be longer (default 30s)")
 	fs.Func("on-dead", "the `policy` for the newer messages of a dead letter's key: hold makes them wait, pass lets them go (default hold)", func(s string) error {
 		switch s {
 		case "hold":
