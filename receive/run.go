@@ -30,7 +30,7 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 		return fmt.Errorf("receive: %w: source is required", outbox.ErrInvalid)
 	}
 	if _, starts := As[Starter](source); !starts && !r.cfg.Start.IsZero() {
-		return fmt.Errorf("receive: %w: %s cannot start at a time: leave out the start, or use receive.Wrap if it wraps a source that can", outbox.ErrInvalid, source)
+		return fmt.Errorf("receive: %w: %s cannot start at a time: leave out the start; if you have wrapped the source, use receive.Wrap instead", outbox.ErrInvalid, source)
 	}
 	prepare := func(ctx context.Context) (err error) {
 		source, err = r.prepare(ctx, source)

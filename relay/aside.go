@@ -72,13 +72,13 @@ func (d *driver) inWay(h *hold, it *window.Item) bool {
 		return false
 	}
 	f := it.Flow
-	if f.Class.Capped() && d.relay.classes.Several() && d.reachedOrWake(it.Read.Add(cappedAfter)) {
+	if f.Class.Capped() && d.relay.classes.Several() && d.reachedOrSetTimer(it.Read.Add(cappedAfter)) {
 		return true
 	}
 	// A backlog that is only slow stays in place if there is no other class. It also does
 	// if calls mix classes, so that none is known to be the slow one.
 	toBlame := f.Failed() || f.Class.Shared() && !d.relay.ordered
-	return toBlame && f.Stuck(d.now) && d.reachedOrWake(it.Read.Add(inWayAfter))
+	return toBlame && f.Stuck(d.now) && d.reachedOrSetTimer(it.Read.Add(inWayAfter))
 }
 
 // skipRetry leaves a retry in its table while its breaker is open, and makes the lane's reads skip its class until the next probe. If

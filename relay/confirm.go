@@ -14,7 +14,7 @@ import (
 
 // confirmation is the state of a relay's confirmation.
 type confirmation struct {
-	stamp    *int64 // the stamp that the relay last confirmed
+	last     *control.Follower // what the relay last confirmed
 	running  bool
 	failures int       // confirmations in a row that failed
 	retryAt  time.Time // the earliest time for the next confirmation
@@ -26,12 +26,11 @@ type confirmation struct {
 func (d *driver) confirm() {
 	r := d.relay
 	c := &r.confirmation
-	stamp := r.controls.state().Stamp()
-	if !d.confirmationDue(stamp) || slices.ContainsFunc(d.holds, d.publishesPaused) {
+	f := control.Follower{Stamp: r.controls.state().Stamp(), Sleeps: d.isDrain(), NoDestination: !r.knowsDestinations()}
+	if !d.confirmationDue(f) || slices.ContainsFunc(d.holds, d.publishesPaused) {
 		return
 	}
 	c.running = true
-	f := control.Follower{Stamp: stamp, Sleeps: d.isDrain(), NoDestination: !r.knowsDestinations()}
 	d.start(func() func() {
 		ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease/3)
 		defer cancel()
@@ -45,26 +44,21 @@ func (d *driver) confirm() {
 				c.retryAt = d.now.Add(backoff.Ceiling(c.failures, maxShortWait, recheckEvery))
 				return
 			}
-			c.stamp = &f.Stamp
+			c.last = new(f)
 			c.failures = 0
 			c.renewAt = d.now.Add(recheckEvery)
 		}
 	})
 }
 
-// knowsDestinations reports whether the relay can tell which messages a rule by destination covers. A
-// publisher that names none may be a wrapper around a router. A consumer is known to have none.
-func (r *Relay) knowsDestinations() bool {
-	_, names := As[Destinations](r.publisher)
-	_, handles := As[consumerPublisher](r.publisher)
-	return names || handles || r.cfg.Destination != ""
-}
+// knowsDestinations reports whether the relay can tell which messages a rule by destination covers.
+func (r *Relay) knowsDestinations() bool { return r.named && !r.hiddenRouter.Load() }
 
-// confirmationDue reports whether the stamp needs a confirmation, and one may begin.
-func (d *driver) confirmationDue(stamp int64) bool {
+// confirmationDue reports whether f must be stored, and that may begin.
+func (d *driver) confirmationDue(f control.Follower) bool {
 	c := &d.relay.confirmation
 	noRules := len(d.relay.controls.rules) == 0
-	confirmed := c.stamp != nil && *c.stamp == stamp
+	confirmed := c.last != nil && c.last.Stamp == f.Stamp && c.last.NoDestination == f.NoDestination
 	switch {
 	case !d.relay.controls.readable, c.running, d.stopped():
 		return false
@@ -73,7 +67,7 @@ func (d *driver) confirmationDue(stamp int64) bool {
 	case confirmed && d.now.Before(c.renewAt):
 		return false
 	default:
-		return d.reachedOrWake(c.retryAt)
+		return d.reachedOrSetTimer(c.retryAt)
 	}
 }
 
@@ -88,7 +82,7 @@ func (d *driver) publishesPaused(h *hold) bool {
 
 // leave deletes the relay's confirmation at the end of a run. If that fails, another relay does it later.
 func (r *Relay) leave(ctx context.Context) {
-	if r.confirmation.stamp != nil {
+	if r.confirmation.last != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.cfg.Grace, time.Second))
 		defer cancel()
 		_ = control.Leave(ctx, r.controller, r.db, r.cfg.Owner)

@@ -62,12 +62,12 @@ type suspects struct {
 // wait for that. It disregards calls that are older than a turn, so that slow calls do not stop the relay.
 func (d *driver) sendSuspect() bool {
 	s := &d.suspects
-	recent := func(c *call) bool { return !d.reachedOrWake(c.Began.Add(d.cfg.Turn)) }
+	recent := func(c *call) bool { return !d.reachedOrSetTimer(c.Began.Add(d.cfg.Turn)) }
 	if s.call != nil {
 		return recent(s.call)
 	}
 	h, q := d.nextSuspect()
-	if q == nil || !d.reachedOrWake(s.next) {
+	if q == nil || !d.reachedOrSetTimer(s.next) {
 		s.since = time.Time{}
 		return false
 	}

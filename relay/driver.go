@@ -18,7 +18,7 @@ const (
 // or the publisher. It starts each operation in another goroutine, which hands back the result. After each
 // result or deadline, driver.step decides from the current state what to do next.
 //
-// The driver keeps no list of timers. A step asks about each time that matters with reachedOrWake, and the next step
+// The driver keeps no list of timers. A step asks about each time that matters with reachedOrSetTimer, and the next step
 // comes at the earliest one that is still ahead. That is the only effect that a question may have.
 type driver struct {
 	relay *Relay
@@ -138,8 +138,8 @@ func (d *driver) apply(result func()) {
 	result()
 }
 
-// reachedOrWake reports whether the time is t or later. If not, it schedules a step at t.
-func (d *driver) reachedOrWake(t time.Time) bool {
+// reachedOrSetTimer reports whether the time is t or later. If not, it schedules a step at t.
+func (d *driver) reachedOrSetTimer(t time.Time) bool {
 	if d.now.Before(t) {
 		d.wakeAt(t)
 		return false

@@ -56,7 +56,7 @@ func deadline(it *window.Item) time.Time {
 // expired reports whether a message's deadline has come.
 func (d *driver) expired(it *window.Item) bool {
 	end := deadline(it)
-	return !end.IsZero() && d.reachedOrWake(d.relay.clock.local(end))
+	return !end.IsZero() && d.reachedOrSetTimer(d.relay.clock.local(end))
 }
 
 // expire gives a message up, which frees its key.

@@ -42,7 +42,7 @@ func (n *notes) add(now time.Time, note *control.WrongHash) {
 func (d *driver) writeNote() {
 	r := d.relay
 	n := &d.relay.notes
-	if n.waiting == nil || !d.reachedOrWake(n.next) {
+	if n.waiting == nil || !d.reachedOrSetTimer(n.next) {
 		return
 	}
 	note := n.waiting

@@ -126,13 +126,13 @@ func (d *driver) keepLease(h *hold) {
 	if !h.leased() || h.lost() {
 		return
 	}
-	if d.reachedOrWake(h.expiresAt) {
+	if d.reachedOrSetTimer(h.expiresAt) {
 		// Another relay may own the lane now. The settle is still tried, and the fence refuses it in that case.
 		h.cancel(errLeaseLost)
 		h.close()
 	}
 	aboutToRelease := h.closed() && !h.busy()
-	if h.leaseState == leaseHeld && !aboutToRelease && d.reachedOrWake(h.renewAt) {
+	if h.leaseState == leaseHeld && !aboutToRelease && d.reachedOrSetTimer(h.renewAt) {
 		d.renew(h)
 	}
 }

@@ -19,7 +19,7 @@ func (d *driver) countTokens() {
 		return
 	}
 	for _, p := range paces {
-		p.Step(d.reachedOrWake)
+		p.Step(d.reachedOrSetTimer)
 	}
 	// A promise lapses after tokenWait, so that messages that cannot get a call do not hold up the others of their pace.
 	for _, h := range d.holds {
@@ -35,7 +35,7 @@ func (d *driver) promiseUnshelved(h *hold) {
 	last := &h.unshelver.last
 	p := d.relay.gates.Pace(last.shelf)
 	underWay := h.unshelver.state != unshelveIdle || h.reader.state == readingDue
-	if p != nil && underWay && !d.reachedOrWake(last.began.Add(tokenWait)) {
+	if p != nil && underWay && !d.reachedOrSetTimer(last.began.Add(tokenWait)) {
 		p.Promised += last.rows
 	}
 }
@@ -47,7 +47,7 @@ func (d *driver) promiseQueued(q *window.Queue) {
 	}
 	for _, p := range q.Gate.Paces() {
 		p.Wanted = true
-		if q.Kind == window.Retry && !d.reachedOrWake(q.Front().Read.Add(tokenWait)) {
+		if q.Kind == window.Retry && !d.reachedOrSetTimer(q.Front().Read.Add(tokenWait)) {
 			p.Promised += q.Len()
 		}
 	}
@@ -56,7 +56,7 @@ func (d *driver) promiseQueued(q *window.Queue) {
 // bookTokens starts a booking for each pace that is short of tokens.
 func (d *driver) bookTokens() {
 	for _, p := range d.relay.gates.Paces() {
-		if p.Short() && !d.stopped() && d.reachedOrWake(p.BookAt) {
+		if p.Short() && !d.stopped() && d.reachedOrSetTimer(p.BookAt) {
 			d.bookLot(p)
 		}
 	}

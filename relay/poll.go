@@ -88,7 +88,7 @@ func (d *driver) pollDue() bool {
 	if d.ending || p.running {
 		return false
 	}
-	return p.immediate || d.reachedOrWake(p.next) && d.reachedOrWake(p.notBefore)
+	return p.immediate || d.reachedOrSetTimer(p.next) && d.reachedOrSetTimer(p.notBefore)
 }
 
 // scheduleNextPoll sets the time of the poll after this one, and doubles the interval.

@@ -6,14 +6,15 @@ import (
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// This file decides when a held lane reads. A read copies messages from the tables into the lane's window,
-// where they stay until they are settled. It gets either ready messages, which are new, or due ones: retries
-// and scheduled messages. A message waits in its table while:
+// This file decides when a hold, a lane that this relay has claimed, reads. A read copies messages from the tables
+// into the lane's window. They stay there until a settle has stored their outcomes. A read gets either ready messages, which
+// are new, or due ones: retries and scheduled messages. A message waits in its table while:
 //
 //   - its lane may not read, or has had no sign of it (shouldRead);
 //   - the lane's window has no room (makeRoom);
 //   - the other windows fill the relay's budget of messages (startRound, startSingle);
-//   - its lane has little traffic, and the last round is still under way (read); or
+//   - its lane has little traffic, and the last round is still under way (read);
+//   - it is a retry, and reads skip its class because the breaker is open or the calls are stuck; or
 //   - an older message of its key is in the window, since a read skips those keys.
 
 // read starts a read in each lane that should read and has room. Lanes with little traffic share one read: a round.
@@ -30,7 +31,7 @@ func (d *driver) read() {
 			h.reader.noRoom()
 		case h.reader.mode != modeRound, d.wantsDue(h):
 			single = append(single, h)
-		case d.reachedOrWake(d.roundAt):
+		case d.reachedOrSetTimer(d.roundAt):
 			round = append(round, h)
 		}
 	}
@@ -59,10 +60,10 @@ func (d *driver) shouldRead(h *hold) bool {
 		return false
 	case !d.wantsReady(h) && !d.wantsDue(h):
 		return false
-	case !d.reachedOrWake(h.lane.backoffUntil): // its last read has failed
+	case !d.reachedOrSetTimer(h.lane.backoffUntil): // its last read has failed
 		return false
 	case d.turnOver(h):
-		// The lane is handed over once its calls have ended. Until then, its other keys do not wait for those.
+		// The lane goes to another relay once its calls have ended. It reads on until then, so that a slow call delays only its own keys.
 		return len(h.calls) > 0 && !d.ending
 	default:
 		return true
@@ -72,17 +73,18 @@ func (d *driver) shouldRead(h *hold) bool {
 // wantsReady reports whether a poll, a wake-up or a settle has signaled ready messages. A
 // read that only skipped keys delays the next, since it may have passed thousands of rows.
 func (d *driver) wantsReady(h *hold) bool {
-	return h.reader.ready.wanted() && d.reachedOrWake(h.reader.readyAt)
+	return h.reader.ready.wanted() && d.reachedOrSetTimer(h.reader.readyAt)
 }
 
 // wantsDue is like wantsReady for due messages. A read that found nothing, or skipped classes, delays the next.
 func (d *driver) wantsDue(h *hold) bool {
-	if !h.reader.due.wanted() || !d.reachedOrWake(h.lane.dueAt) {
+	if !h.reader.due.wanted() || !d.reachedOrSetTimer(h.lane.dueAt) {
 		return false
 	}
 	// More retries would only queue behind those that are about to get a call.
 	return !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
-		return q.Holds(window.Retry) && !q.Flow.Stuck(d.now) && q.Gate.Allows(true) > 0
+		const parked = true
+		return q.Holds(window.Retry) && !q.Flow.Stuck(d.now) && q.Gate.Allows(parked) > 0
 	})
 }
 
@@ -129,7 +131,7 @@ func (d *driver) startSingle(h *hold, share window.Load) bool {
 }
 
 // freeBudget returns the part of the budget that no window or read uses. The budget is one
-// batch per worker. That bounds memory, and the duplicates after a crash.
+// batch for each of Config.Workers. That bounds memory, and the duplicates after a crash.
 func (d *driver) freeBudget() window.Load {
 	free := d.relay.budget
 	for _, h := range d.holds {
@@ -150,7 +152,8 @@ func (d *driver) windowShare() window.Load {
 }
 
 // makeRoom reports whether the window has room for a read. A lane with a backlog normally waits until its window is
-// empty. If calls are slow, makeRoom drops the messages that wait behind them, so that other keys can be read.
+// empty. If calls are slow, makeRoom forgets the messages that wait behind them, so that other keys can be
+// read. A later read gets those messages again.
 func (d *driver) makeRoom(h *hold, share window.Load) bool {
 	w := &h.window
 	half := share.Part(2)
@@ -161,13 +164,14 @@ func (d *driver) makeRoom(h *hold, share window.Load) bool {
 		return true
 	case w.Waiting == 0: // the next settle empties the window
 		return false
-	case !d.reachedOrWake(h.reader.passAt): // its calls do not count as slow yet
+	case !d.reachedOrSetTimer(h.reader.passAt): // give its calls a moment before reading past them
 		return false
 	}
 	h.reader.delayPassing(d.now)
 	d.wakeAt(h.reader.passAt)
 
-	// While most keys make progress, a read would skip them, and fill the window with the first key that finished.
+	// Wait while most keys are flowing: they get through their messages. A read now would skip those
+	// keys, and could fill the window with a single other key, whose messages go one at a time.
 	flowing := w.Flowing()
 	w.ResetFlowing()
 	recent := d.now.Sub(h.reader.lastRows) < maxShortWait
@@ -189,7 +193,7 @@ func (d *driver) makeRoom(h *hold, share window.Load) bool {
 // reclaim trims the windows of lanes with slow calls, so that other lanes have room to read.
 func (d *driver) reclaim(most window.Load) {
 	for _, h := range d.holds {
-		if h.window.Waiting == 0 || !d.reachedOrWake(h.reader.lastRows.Add(callWait)) {
+		if h.window.Waiting == 0 || !d.reachedOrSetTimer(h.reader.lastRows.Add(callWait)) {
 			continue
 		}
 		trimmed := h.trim(most, window.Ready, window.Retry, window.Suspect)

@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/relay/internal/class"
@@ -39,9 +40,12 @@ type Relay struct {
 	serial     Serial             // nil unless the publisher implements Serial
 	classifier Classifier         // likewise
 	consumer   *handling.Consumer // nil unless the publisher shows one
-	cfg        Config
-	observe    func(Event)
-	created    time.Time
+	// named reports whether the relay was given its destinations, or calls a consumer, which has none.
+	// Otherwise the publisher may be a wrapper around a router.
+	named   bool
+	cfg     Config
+	observe func(Event)
+	created time.Time
 	// batch limits one window, and budget all windows. A batch is spread over concurrency calls.
 	batch, budget window.Load
 	concurrency   int
@@ -49,6 +53,7 @@ type Relay struct {
 	// Any goroutine may use these.
 	ran                           atomic.Bool
 	listed                        atomic.Bool // the relay could not withdraw from the list of relays
+	hiddenRouter                  atomic.Bool // a call has reached a router that a wrapper hides
 	admission                     admission
 	wakeUps                       wakeUps
 	clock                         clock
@@ -109,6 +114,9 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	r.serial, _ = As[Serial](p)
 	r.classifier, _ = As[Classifier](p)
 	r.consumer = consumerIn(p)
+	_, names := As[Destinations](p)
+	_, handles := As[consumerPublisher](p)
+	r.named = names || handles || cfg.Destination != ""
 	calls := r.setLimits()
 	destination := func(string) string { return "" }
 	r.gates = gate.New(func(string) string { return cfg.Destination })
@@ -187,6 +195,7 @@ func (r *Relay) check(ctx context.Context) error {
 func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough func() bool) error {
 	ctx = NewContext(ctx, r)
 	ctx = handling.OnReached(ctx, r.admission.reached.Store)
+	ctx = passthrough.OnHiddenRouter(ctx, func() { r.hiddenRouter.Store(true) })
 	// work outlives ctx, so that what was accepted is settled after a stop.
 	work, cancelWork := context.WithCancelCause(context.WithoutCancel(ctx))
 	// publish ends after the grace period.

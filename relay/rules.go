@@ -155,7 +155,7 @@ func (d *driver) followFullPause(h *hold) {
 // endPauses applies the rules again when a pause ends by itself.
 func (d *driver) endPauses() {
 	r := d.relay
-	if end := r.gates.NextEnd(); !end.IsZero() && d.reachedOrWake(r.clock.local(end)) {
+	if end := r.gates.NextEnd(); !end.IsZero() && d.reachedOrSetTimer(r.clock.local(end)) {
 		d.follow(r.controls.rules)
 		r.shelves.surveyAt = time.Time{}
 		d.pollNow()

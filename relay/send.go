@@ -9,17 +9,18 @@ import (
 
 // This file decides which messages get the next call of the publisher.
 //
-// A lane's window has the messages that were read. Only the oldest of each key stands in a queue, so the others wait
+// A hold is a lane that this relay has claimed. Its window has the messages that were read: new ones, and retries,
+// which are parked in their own table. Only the oldest of each key stands in a queue, so the others wait
 // for its outcome. A class is a topic, or a handler's type. Its new messages and its retries are two flows, and each
 // queue belongs to one flow. A message in a queue waits while:
 //
-//   - all of the relay's calls are in use, or a suspect of a crash is tried alone (startCalls);
+//   - all of the relay's calls are in use, or a suspect, a message that may have crashed a relay, is tried alone (startCalls);
 //   - a circuit breaker, an operator's rule or its lane's handover stops it (mayTry);
 //   - its lane or its flow has all the calls that it may have (laneHasRoom, flowHasRoom);
 //   - its handler's batch is not full yet (awaitsBatch); or
 //   - another flow or lane comes first (nextQueue).
 
-// send starts publish calls. It then parks, shelves or expires the messages that must not wait in a window.
+// send starts publish calls. It then takes out of the windows what is expired, paused or in the way of other messages.
 func (d *driver) send() {
 	d.beginSweeps()
 	d.startCalls()
@@ -65,7 +66,8 @@ func (d *driver) startCalls() {
 	}
 }
 
-// nextQueue returns the queue that gets the next call, or nil. Lanes and their queues take turns, the least recently served first.
+// nextQueue returns the queue that gets the next call, or nil. Lanes and their queues take
+// turns, because startCall moves each to the end of its list.
 func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 	for _, h := range d.holds {
 		if h.window.Waiting == 0 || !d.laneHasRoom(h) {
@@ -75,7 +77,7 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 			if !d.mayStart(h, q) {
 				continue
 			}
-			if q.Flow.First() { // it has no call, and has had no more time than other flows
+			if q.Flow.First() { // the flow has no call, and has not used more than its share of the publisher's time
 				return h, q
 			}
 			// A lane that has had its turn gets only the calls that no other lane of the flow can use.
@@ -90,7 +92,7 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 
 // mayStart reports whether a queue may have an ordinary call now.
 func (d *driver) mayStart(h *hold, q *window.Queue) bool {
-	if q.Kind == window.Suspect || q.Kind == window.Unsent { // it is tried alone, or not at all
+	if q.Kind == window.Suspect || q.Kind == window.Unsent { // a suspect goes alone, and an unsent message fails without a call
 		return false
 	}
 	return d.mayTry(h, q) && d.flowHasRoom(h, q) && !d.awaitsBatch(h, q)
@@ -107,11 +109,11 @@ func (d *driver) mayTry(h *hold, q *window.Queue) bool {
 		return false
 	case q.Gate.Allows(it.Parked()) <= 0: // an operator has paused it, or its rate limit has no token
 		return false
-	case it.Watched && d.suspects.call != nil: // if it ended the process, the suspect would get the blame
+	case it.Watched && d.suspects.call != nil: // it was near an earlier crash too, and the suspect would get the blame for another
 		return false
 	case h.closed(): // the lane is about to be released
 		return false
-	default: // after its turn, a lane lets its calls end, so that another relay can take it
+	default: // a lane that was behind or failing for Config.Turn lets its calls end, so that another relay can take it
 		return d.turnAllowsCall(h, q.Flow.Class)
 	}
 }
@@ -133,7 +135,7 @@ func (d *driver) laneHasRoom(h *hold) bool {
 	}
 	// A publisher that keeps order may queue a lane's calls, so another one helps only when the last is slow.
 	last := h.calls[n-1]
-	return n < d.relay.concurrency && d.reachedOrWake(last.Began.Add(callWait))
+	return n < d.relay.concurrency && d.reachedOrSetTimer(last.Began.Add(callWait))
 }
 
 // flowHasRoom reports whether a queue's flow may have another call.
@@ -144,14 +146,14 @@ func (d *driver) flowHasRoom(h *hold, q *window.Queue) bool {
 	switch {
 	case !ok: // its handler is at its Concurrency, or its calls time out and too many hang already
 		return false
-	case !d.reachedOrWake(at): // failures have lowered its limit, and calls beyond that are spaced out
+	case !d.reachedOrSetTimer(at): // failures have lowered its limit, and calls beyond that are spaced out
 		return false
 	case isProbe && !f.Idle(): // an open breaker lets one retry through at a time
 		return false
 	case d.relay.ordered: // the lane has few calls, and flows that time out must not take them all
 		return !f.Hung() || h.hangingCalls() < class.MostHanging(d.relay.concurrency)
 	case f.Yields(): // it has a call, so it must leave some calls, and half the window, to other flows
-		return !f.Greedy() && 2*len(h.calls) < d.relay.batch.Rows
+		return !f.Greedy() && 2*len(h.calls) < d.relay.batch.Rows // each call keeps at least one row in the window
 	default:
 		return true
 	}
@@ -183,7 +185,7 @@ func (d *driver) awaitsBatch(h *hold, q *window.Queue) bool {
 		return false
 	default:
 		left := rules.Wait - max(0, it.Row.Age)
-		return !d.reachedOrWake(it.Read.Add(left))
+		return !d.reachedOrSetTimer(it.Read.Add(left))
 	}
 }
 
@@ -202,7 +204,7 @@ func (d *driver) take(h *hold, q *window.Queue) []*window.Item {
 	case r.ordered:
 		return d.takeOrdered(&h.window, q, most)
 	default: // spread the messages over the free calls
-		free := max(r.concurrency-len(h.calls), (r.concurrency+7)/8)
+		free := max(r.concurrency-len(h.calls), (r.concurrency+7)/8) // at least an eighth, or the last free call would get the whole queue
 		calls := min(free, q.Flow.Limit())
 		each := (q.Len()-1)/calls + 1
 		return q.Take(min(each, most))

@@ -33,10 +33,10 @@ func (d *driver) settle() {
 			d.settleLane(h, items)
 		case !h.reader.hasBacklog():
 			round = append(round, h)
-			due = due || h.window.Waiting == 0 || d.reachedOrWake(h.outcomeAt.Add(every))
+			due = due || h.window.Waiting == 0 || d.reachedOrSetTimer(h.outcomeAt.Add(every))
 		}
 	}
-	if due && d.reachedOrWake(d.settleAt) {
+	if due && d.reachedOrSetTimer(d.settleAt) {
 		d.settleAt = d.now.Add(every)
 		d.settleRound(round)
 	}
@@ -54,10 +54,10 @@ func (d *driver) mustSettleNow(h *hold) bool {
 		return true
 	}
 	// Some calls have not ended. Wait a little for them, so that one settle serves all.
-	if d.outOfBudget && d.reachedOrWake(h.outcomeAt.Add(callWait)) {
+	if d.outOfBudget && d.reachedOrSetTimer(h.outcomeAt.Add(callWait)) {
 		return true
 	}
-	return backlog && d.reachedOrWake(h.outcomeAt.Add(d.cfg.settleEvery()))
+	return backlog && d.reachedOrSetTimer(h.outcomeAt.Add(d.cfg.settleEvery()))
 }
 
 // beginSettle returns the items to settle.

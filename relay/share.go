@@ -6,10 +6,12 @@ import (
 	"github.com/outbox-suite/outbox/relay/internal/class"
 )
 
-// This file shares the lanes among relays. There is one rule: a lane whose messages have waited here for a turn
-// (Config.Turn) is released as soon as its calls have ended. They may wait behind a backlog, or because this relay cannot
-// publish their class, which is a topic or a handler's type. Meanwhile the lane yields its calls to other lanes, unless
-// one of its calls is slow: its other keys never wait for that.
+// This file shares the lanes among relays. A hold is a lane that this relay has claimed.
+//
+// A lane's turn is over once its messages have waited here for Config.Turn. They may wait behind a backlog, or because
+// this relay cannot publish their class, which is a topic or a handler's type. The lane is then released as
+// soon as it has no call under way. To bring that about, it gets fewer new calls (turnAllowsCall, overtime). If
+// a slow call keeps the lane here anyway, its other keys go on.
 //
 // A free lane with messages waits for a claim while:
 //
@@ -59,10 +61,10 @@ func (d *driver) claimOffers() {
 
 // mayClaim reports whether to claim a free lane.
 func (d *driver) mayClaim(l *lane) bool {
-	if !d.reachedOrWake(l.backoffUntil) { // its last claim or read failed, or led to nothing
+	if !d.reachedOrSetTimer(l.backoffUntil) { // its last claim or read failed, or led to nothing
 		return false
 	}
-	allCallsHang := d.relay.classes.Free() == 0 && d.answered.Before(l.freeSince)
+	allCallsHang := d.relay.classes.Free() == 0 && d.answered.Before(l.freeSince) // no call has ended since the lane became free
 	if allCallsHang {
 		return false
 	}
@@ -72,10 +74,10 @@ func (d *driver) mayClaim(l *lane) bool {
 // leavesToOthers reports whether other relays get the first chance at a free lane. They
 // do for a while if this relay has just failed in the lane, or uses most of its calls.
 func (d *driver) leavesToOthers(l *lane) bool {
-	if !d.reachedOrWake(l.yieldUntil) {
+	if !d.reachedOrSetTimer(l.yieldUntil) {
 		return true
 	}
-	return d.relay.classes.Busy() && !d.reachedOrWake(l.freeSince.Add(d.cfg.yieldTime()))
+	return d.relay.classes.Busy() && !d.reachedOrSetTimer(l.freeSince.Add(d.cfg.yieldTime()))
 }
 
 // handOver closes the lanes that have had their turn, and releases those that are closed or idle.
@@ -120,12 +122,12 @@ func (d *driver) timeBacklog(h *hold) {
 // shouldRelease reports whether to release a lane now.
 func (d *driver) shouldRelease(h *hold) bool {
 	switch {
-	case h.busy(): // a query is under way, or messages are not settled yet
+	case h.busy(): // a query is due or under way, or messages are in its window or on an open shelf
 		return false
 	case h.closed(), d.ending, d.cfg.UntilEmpty:
 		return true
 	default: // keep an emptied lane for a moment, which saves its next message a claim
-		return d.reachedOrWake(h.active.Add(d.cfg.keepIdle()))
+		return d.reachedOrSetTimer(h.active.Add(d.cfg.keepIdle()))
 	}
 }
 
@@ -142,9 +144,9 @@ func (d *driver) delayNextClaim(h *hold) {
 	}
 }
 
-// yieldEnd returns until when to leave a failing lane to other relays: long enough for a busy one to take it. A class
-// counts as failing even after its last message has died, so the time since then is deducted.
+// yieldEnd returns until when to leave a failing lane to other relays: long enough for a busy one to take it.
 func (d *driver) yieldEnd(h *hold) time.Time {
+	// A class still counts as failing after its last message has died. The longer the lane has had none, the shorter the yield.
 	gone := max(0, d.now.Sub(h.turn.failingUntil)-d.cfg.keepIdle()) // a waiting message is noted only once per poll
 	return d.now.Add(2*d.cfg.yieldTime() - gone)
 }
@@ -159,7 +161,7 @@ func (d *driver) behindForTurn(h *hold) bool {
 	if !h.turn.called && h.window.Waiting > 0 {
 		return false // a lane with messages gets at least one call
 	}
-	return d.reachedOrWake(h.turn.behindSince.Add(d.cfg.Turn))
+	return d.reachedOrSetTimer(h.turn.behindSince.Add(d.cfg.Turn))
 }
 
 // failedForTurn reports whether a class has failed in the lane for a turn, and another relay could try it.
@@ -167,9 +169,9 @@ func (d *driver) failedForTurn(h *hold) bool {
 	if !d.failsIn(h) || d.alone() {
 		return false
 	}
-	// The turn is at least as long as the yield that follows, so that a lane that fails in every relay still has an owner.
+	// Keep the lane at least as long as we then leave it to others. If it fails in every relay, they then take turns without a gap.
 	length := max(d.cfg.Turn, 2*d.cfg.yieldTime())
-	return d.reachedOrWake(h.turn.failingSince.Add(length))
+	return d.reachedOrSetTimer(h.turn.failingSince.Add(length))
 }
 
 // failsIn reports whether the lane has met a class that this relay still cannot publish.
@@ -209,23 +211,23 @@ func (d *driver) turnAllowsCall(h *hold, c *class.Class) bool {
 
 // finishesBatch reports whether the lane has messages that it read a moment ago. They may go after its turn.
 func (d *driver) finishesBatch(h *hold) bool {
-	return h.window.Waiting > 0 && !d.reachedOrWake(h.reader.lastRows.Add(class.Quick))
+	return h.window.Waiting > 0 && !d.reachedOrSetTimer(h.reader.lastRows.Add(class.Quick))
 }
 
-// hasSlowCall reports whether one of the lane's calls has taken so long that a handover should not wait for it.
+// hasSlowCall reports whether one of the lane's calls has taken so long that the lane should go on beside it.
 func (d *driver) hasSlowCall(h *hold) bool {
 	if len(h.calls) == 0 {
 		return false
 	}
 	slowAt := h.calls[0].Began.Add(class.Quick)
-	if !d.reachedOrWake(slowAt) {
+	if !d.reachedOrSetTimer(slowAt) {
 		return false
 	}
 	// If another relay could take the lane, the call must also be much slower than the last.
-	return d.alone() || d.reachedOrWake(slowAt.Add(2*h.turn.took))
+	return d.alone() || d.reachedOrSetTimer(slowAt.Add(2*h.turn.took))
 }
 
-// overtime returns how long a lane that yields its calls has had its backlog, or 0 if it does not yield.
+// overtime returns how long a lane whose turn is over has had its backlog, or else 0. Lanes with less get their calls first.
 func (d *driver) overtime(h *hold) time.Duration {
 	if !d.behindForTurn(h) || d.hasSlowCall(h) {
 		return 0

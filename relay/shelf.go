@@ -18,7 +18,7 @@ import (
 //   - the shelf is closed, because its rule is a pause (unshelveLane);
 //   - no relay serves its lane (unshelveLane);
 //   - its pace has no spare token (unshelveSize); or
-//   - its lane is still busy with the last messages that it unshelved (mayUnshelve).
+//   - its lane is busy with the last unshelved messages, is being handed over, or meets failures (mayUnshelve).
 
 // tokenWait is how long a message waits in its window for a token of its pace.
 const tokenWait = time.Second
@@ -87,7 +87,7 @@ func (d *driver) mustShelve(h *hold, it *window.Item) bool {
 	case it.Parked() && h.reader.mode == modeStarved: // reads skip its key's newer rows, and find nothing else
 		return true
 	default:
-		return d.reachedOrWake(it.Read.Add(tokenWait))
+		return d.reachedOrSetTimer(it.Read.Add(tokenWait))
 	}
 }
 
@@ -110,7 +110,7 @@ func (d *driver) unshelveLane(h *hold) {
 			continue
 		}
 		pace := d.relay.gates.Pace(shelf)
-		if pace == nil {
+		if pace == nil { // the rule has ended
 			u.stock = stockBacklog
 		} else {
 			u.stock = max(u.stock, stockPaced)
@@ -142,7 +142,7 @@ func (d *driver) likelyExpired(h *hold, p *gate.Pace) int {
 	if last.shelf == p.Shelf && last.expired > 0 {
 		return 2 * last.expired // while the lane's messages expire, it takes twice as many each time
 	}
-	if p.Expired.After(last.began) && d.reachedOrWake(last.began.Add(tokenWait)) {
+	if p.Expired.After(last.began) && d.reachedOrSetTimer(last.began.Add(tokenWait)) {
 		return 1 // messages of other lanes expire, so it checks once a second
 	}
 	return 0
@@ -159,10 +159,10 @@ func (d *driver) mayUnshelve(h *hold) bool {
 		return false
 	case d.turnOver(h): // it is about to be handed to another relay
 		return false
-	case !d.reachedOrWake(h.lane.backoffUntil): // its last read has failed
+	case !d.reachedOrSetTimer(h.lane.backoffUntil): // its last read has failed
 		return false
-	case noProgress && len(h.lane.hidden) > 0: // an outage keeps its retries back, so it takes little
-		return d.reachedOrWake(last.began.Add(tokenWait))
+	case noProgress && len(h.lane.hidden) > 0: // its reads skip a failing class, so more would only pile up: try once a second
+		return d.reachedOrSetTimer(last.began.Add(tokenWait))
 	default:
 		return true
 	}
@@ -175,10 +175,11 @@ func (d *driver) unshelve(h *hold, shelf, n int) {
 	u.state = unshelveRunning
 	u.last = unshelving{shelf: shelf, rows: n, began: d.now, untried: true}
 	var moved int
-	var held, more bool
+	var leased, more bool
 	d.query(h.publishing, "unshelve", func(ctx context.Context) error {
+		// Do tries again with a lower limit if the server refuses so many rows.
 		return r.surfaces.Do(ctx, r.store, n, func(limit int) (err error) {
-			moved, held, err = r.controller.Unshelve(ctx, r.db, h.lease, shelf, limit)
+			moved, leased, err = r.controller.Unshelve(ctx, r.db, h.lease, shelf, limit)
 			more = moved == limit
 			return err
 		})
@@ -189,7 +190,7 @@ func (d *driver) unshelve(h *hold, shelf, n int) {
 		case err != nil: // it may have taken effect
 			h.readUnshelved(d.now.Add(tokenWait))
 			return
-		case !held:
+		case !leased:
 			d.lose(h)
 		case moved > 0:
 			h.readUnshelved(d.now)

@@ -116,6 +116,8 @@ func TestPauseByDestinationHoldsBehindWrappers(t *testing.T) {
 		c.resume(toBank)
 		time.Sleep(time.Minute)
 		b.wantAll(t, "payments", 40)
+		c.must(c.op.Pause(t.Context(), toBank, 0))
+		c.wantUnaware()
 	})
 }
 
@@ -154,4 +156,23 @@ func TestRestartReplacesTheConfirmation(t *testing.T) {
 		defer run(t, c.o, opaque{routes}, relay.Config{Owner: "a"})()
 		c.wantUnaware("a")
 	})
+}
+
+func TestHiddenRouterBehindANameIsNoticed(t *testing.T) {
+	for _, nested := range []bool{false, true} {
+		withControls(t, 1, func(t *testing.T, c *controlled) {
+			var p relay.Publisher = opaque{c.routeToBank(&broker{})}
+			if nested {
+				outer, err := router.New(router.Route{Pattern: "*", Publisher: p})
+				c.must(err)
+				p = outer
+			}
+			defer run(t, c.o, p, relay.Config{Owner: "a", Destination: "main"})()
+			c.must(c.op.Pause(t.Context(), toBank, 0))
+			time.Sleep(aPoll)
+			c.fill("payments", 1, 0)
+			time.Sleep(aPoll)
+			c.wantUnaware("a")
+		})
+	}
 }

@@ -1,4 +1,4 @@
-// Package passthrough carries what a receiver and a built-in source tell each other through users' wrappers.
+// Package passthrough carries what receivers, built-in sources and routers must say through users' wrappers.
 //
 // A wrapper holds its source, so nobody else can replace that with one that has other settings. And
 // a source must not reach past a wrapper of its sink to store messages. But all wrappers pass the context on.

@@ -34,8 +34,10 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -45,7 +47,7 @@ type Route struct {
 	Pattern string
 	// Publisher gets the messages.
 	Publisher relay.Publisher
-	// Name is the destination's name, in logs and metrics. Default: Pattern.
+	// Name is the destination's name, in logs, metrics and operators' controls. Default: Pattern.
 	Name string
 }
 
@@ -56,6 +58,7 @@ type Router struct {
 	prefixes []*Route // longest first
 	routes   []Route
 	ordered  bool
+	asked    atomic.Bool // a relay has asked about a topic, as it does before each first message
 }
 
 var (
@@ -130,6 +133,7 @@ func (r *Router) route(topic string) *Route {
 // Destination returns the name of the topic's route, followed by the publisher's own
 // destination if it has several. It returns "" if no route matches.
 func (r *Router) Destination(topic string) string {
+	r.asked.Store(true)
 	route := r.route(topic)
 	if route == nil {
 		return ""
@@ -155,6 +159,7 @@ func (r *Router) OneByOne(topic string) bool {
 
 // Classify implements [relay.Classifier] by asking the topic's publisher. If several routes have one publisher, they share its classes.
 func (r *Router) Classify(topic, messageType string) relay.Class {
+	r.asked.Store(true)
 	if route := r.route(topic); route != nil {
 		if c, ok := relay.As[relay.Classifier](route.Publisher); ok {
 			return c.Classify(topic, messageType)
@@ -206,6 +211,9 @@ func (r *Router) Close() error {
 func (r *Router) Publish(ctx context.Context, messages []relay.Message) []error {
 	if len(messages) == 0 {
 		return nil
+	}
+	if !r.asked.Load() {
+		passthrough.ReportHiddenRouter(ctx)
 	}
 	c := call{errs: make([]error, len(messages)), messages: messages, routes: make([]*Route, len(messages))}
 	one := true
