@@ -21,16 +21,32 @@ func (c *Consumer) Publish(ctx context.Context, messages []relay.Message) []erro
 	c.started.Store(true)
 	c.identity.Reached(ctx)
 	c.reportIfHidden(ctx, messages)
+	if guard, ok := handling.CallOf(ctx).Guard.(relay.Middleware); ok {
+		return guard(ctx, messages, relay.PublisherFunc(c.publish))
+	}
+	return c.publish(ctx, messages)
+}
+
+var errBehind = errors.New("an earlier message of its key was not handled")
+
+func (c *Consumer) publish(ctx context.Context, messages []relay.Message) []error {
 	if handling.CallOf(ctx).Batch {
 		err := c.attempt(ctx, messages...)
 		return slices.Repeat([]error{err}, len(messages))
 	}
 	errs := make([]error, len(messages))
+	failed := make(map[string]bool) // a batch comes here if a wrapper has dropped the context
 	for i, m := range messages {
-		if c.byRevision(&m) {
+		switch {
+		case c.byRevision(&m):
 			errs[i] = c.attemptInOrder(ctx, m)
-		} else {
+		case m.HasKey() && failed[m.Key]:
+			errs[i] = errBehind
+		default:
 			errs[i] = c.attempt(ctx, m)
+		}
+		if errs[i] != nil && m.HasKey() {
+			failed[m.Key] = true
 		}
 	}
 	return errs

@@ -93,3 +93,43 @@ func TestRevisionsAllowAWrappedUnorderedSource(t *testing.T) {
 		t.Error("the source was not allowed")
 	}
 }
+
+// ownWrapper is a user's own type with Unwrap.
+type ownWrapper struct {
+	relay.PublisherFunc
+	inner relay.Publisher
+}
+
+func (w ownWrapper) Unwrap() relay.Publisher { return w.inner }
+
+func TestWrapperCannotReorderABatch(t *testing.T) {
+	for name, middleware := range map[string]relay.Middleware{
+		"Singly": func(ctx context.Context, messages []relay.Message, next relay.Publisher) (errs []error) {
+			for i := range messages {
+				errs = append(errs, next.Publish(ctx, messages[i:i+1])...)
+			}
+			return errs
+		},
+		"OwnContext": func(_ context.Context, messages []relay.Message, next relay.Publisher) []error {
+			return next.Publish(t.Context(), messages) //nolint:contextcheck // that is the wrapper's mistake
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, consumer.Config{})
+			f.batches(consumer.Settings{}, func(_ context.Context, m relay.Message) error {
+				if m.Revision == 3 {
+					return consumer.Permanent(errors.New("for good"))
+				}
+				return nil
+			})
+			f.receive(typed(exported.Type, steps("k", 1, 2, 3, 4, 5))...)
+			publish := func(ctx context.Context, messages []relay.Message) []error {
+				return middleware(ctx, messages, f.Consumer)
+			}
+			r, err := relay.New(f.Outbox(), ownWrapper{publish, f.Consumer}, relay.Config{UntilEmpty: true})
+			f.must(err)
+			f.must(r.Run(t.Context()))
+			f.want("k", "1 2")
+		})
+	}
+}

@@ -100,6 +100,15 @@ func TestHiddenConsumer(t *testing.T) {
 	s.must(s.drain(struct{ relay.Publisher }{s.instance()}, ""))
 }
 
+func TestWrapAdmitsNoOtherRelay(t *testing.T) {
+	t.Parallel()
+	s := newServed(t)
+	c := s.instance()
+	s.must(s.drain(relay.Wrap(relay.PublisherFunc(c.Publish), passOn), ""))
+	s.must(outboxtest.Drain(t.Context(), outboxtest.New(t, outbox.Config{}), c)) // as in TestHiddenConsumer
+	s.refused(s.drain(relay.Wrap(plainBroker{}, passOn), ""))
+}
+
 func TestTakeOver(t *testing.T) {
 	t.Parallel()
 	s := newServed(t)

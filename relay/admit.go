@@ -98,7 +98,17 @@ func (r *Relay) handlers() control.Handlers {
 	return control.Handlers{}
 }
 
-func (r *Relay) publisherType() string { return fmt.Sprintf("%T", r.publisher) }
+// publisherType names the type that may hide a consumer. A wrapper with Unwrap hides none, and other relays may use it too.
+func (r *Relay) publisherType() string {
+	p := r.publisher
+	for {
+		w, ok := p.(interface{ Unwrap() Publisher })
+		if !ok {
+			return fmt.Sprintf("%T", p)
+		}
+		p = w.Unwrap()
+	}
+}
 
 // consumerPublisher matches a consumer, which this package cannot import.
 type consumerPublisher interface {

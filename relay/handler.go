@@ -69,6 +69,9 @@ func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handl
 		ok, err := r.store.Extend(ctx, r.db, lease, r.cfg.Lease)
 		return ok && err == nil && !over.Load()
 	}
+	if call.Batch {
+		call.Guard = Middleware(newOrderGuard(messages).publish)
+	}
 	ctx := handling.WithCall(d.publish, call)
 	errs := r.publish(ctx, rules.Timeout, handlerTimeoutError{}, messages) //nolint:contextcheck // the call outlives the lease
 	if len(errs) > 1 && hasNoResult(errs[0]) {

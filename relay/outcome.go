@@ -24,6 +24,7 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 		d.lose(h)
 	}
 	w := &h.window
+	early := passedEarly(c.items, errs)
 	for i, it := range c.items {
 		switch {
 		case !it.Head():
@@ -37,7 +38,7 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 	}
 	var failed []int
 	for i, it := range c.items {
-		if it.Head() && !errors.Is(errs[i], errRecalled) {
+		if it.Head() && !early[it] && !errors.Is(errs[i], errRecalled) {
 			failed = append(failed, i)
 		}
 	}

@@ -46,12 +46,8 @@ func (r *Relay) publish(ctx context.Context, timeout time.Duration, late error, 
 			r.abandoned.add(id, -1)
 		}()
 		return all(len(messages), fmt.Errorf("publisher did not return after its context ended: %w", context.Cause(ctx)))
-	case errs == nil:
-		return make([]error, len(messages))
-	case len(errs) != len(messages):
-		return all(len(messages), fmt.Errorf("publisher returned %d results for %d messages", len(errs), len(messages)))
-	case ctx.Err() == nil:
-		return errs
+	case len(errs) != len(messages), ctx.Err() == nil:
+		return onePerMessage(errs, len(messages))
 	}
 	for i, err := range errs {
 		// Add the cause, so that a timeout can be told from a lost lease or a stop.
@@ -60,6 +56,18 @@ func (r *Relay) publish(ctx context.Context, timeout time.Duration, late error, 
 		}
 	}
 	return errs
+}
+
+// onePerMessage turns a publisher's results for n messages into exactly n.
+func onePerMessage(errs []error, n int) []error {
+	switch {
+	case errs == nil:
+		return make([]error, n)
+	case len(errs) != n:
+		return all(n, fmt.Errorf("publisher returned %d results for %d messages", len(errs), n))
+	default:
+		return errs
+	}
 }
 
 // receive waits for a publisher's result. It gives up once ctx has been done for abandonAfter.

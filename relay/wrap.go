@@ -3,10 +3,11 @@ package relay
 import "context"
 
 // Middleware surrounds each call of a publisher, for example for logs or metrics. It passes ctx, or
-// a context derived from it, and the messages to next, and returns next's results. It may
-// instead fail all messages without calling next. To change a message, it passes a copy with the same topic, key and type.
+// a context derived from it, and the messages to next, and returns one result per message. To change a message,
+// it passes a copy with the same id, seq, topic, key and type.
 //
-// It must not fail only some messages and pass the rest on, since those may be newer messages of the same keys.
+// It may split the call, or fail some messages itself. Then next refuses each message that would overtake an
+// earlier one of its key. If the middleware returns that error for the message, the relay sends it again at no cost.
 type Middleware func(ctx context.Context, messages []Message, next Publisher) []error
 
 // Wrap returns a publisher that calls p through m. Relays and routers still find all optional interfaces of p.
@@ -24,7 +25,9 @@ type wrapper struct {
 }
 
 func (w *wrapper) Publish(ctx context.Context, messages []Message) []error {
-	return w.middleware(ctx, messages, w.next)
+	guard := newOrderGuard(messages)
+	next := func(ctx context.Context, part []Message) []error { return guard.publish(ctx, part, w.next) }
+	return w.middleware(ctx, messages, PublisherFunc(next))
 }
 
 func (w *wrapper) Unwrap() Publisher { return w.next }

@@ -31,7 +31,7 @@ type Follower struct {
 }
 
 // NoDestinationRemedy is the remedy for [Follower.NoDestination].
-const NoDestinationRemedy = "select by topic instead; in Go, give a router's wrapper a method Unwrap() relay.Publisher, or set relay.Config.Destination if there is no router"
+const NoDestinationRemedy = "lift that control and select by topic; in Go, give a router's wrapper a method Unwrap() relay.Publisher, or set relay.Config.Destination if there is no router"
 
 // Followers returns the confirmations, by owner.
 func Followers(ctx context.Context, c dialect.Controller, db dialect.DB) (map[string]Follower, error) {

@@ -38,6 +38,8 @@ type Rules struct {
 type Call struct {
 	// Batch reports whether the messages form one batch, which may fail with a [*SplitError].
 	Batch bool
+	// Guard, if set, is a relay.Middleware that keeps a batch's keys in order if a wrapper splits it.
+	Guard any
 	// Brief reports whether the relay ends once its outbox is empty, so that it cannot wait for a deploy.
 	Brief bool
 	// Paused, if set, reports whether an operator had paused such messages when the call began.

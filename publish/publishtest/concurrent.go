@@ -84,7 +84,7 @@ func leftAlone(t *trial) {
 func closedAcceptsNothing(t *trial) {
 	p, topic := t.publisher(), t.Topic()
 	t.accept(p, t.messages(topic, 3)...)
-	closer, _ := p.(io.Closer)
+	closer, _ := relay.As[io.Closer](p)
 	returned := t.Returns("Close", func() { _ = closer.Close() })
 	if !returned {
 		return
@@ -103,7 +103,7 @@ func closedAcceptsNothing(t *trial) {
 func closedDuringPublish(t *trial) {
 	p, topic := t.publisher(), t.Topic()
 	t.accept(p, t.messages(topic, 1)...)
-	closer, _ := p.(io.Closer)
+	closer, _ := relay.As[io.Closer](p)
 	var mu sync.Mutex
 	var accepted []relay.Message
 	var under, done sync.WaitGroup

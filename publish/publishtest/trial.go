@@ -68,11 +68,11 @@ func (t *trial) need(needs []Need) {
 	for _, n := range needs {
 		switch p := n; p {
 		case Ordered:
-			if o, ok := t.publisher().(relay.Orderer); !ok || !o.KeepsOrder() {
+			if o, ok := relay.As[relay.Orderer](t.publisher()); !ok || !o.KeepsOrder() {
 				t.Skip("the publisher does not claim to keep order by itself (relay.Orderer): the relay hands it one message a key")
 			}
 		case Closing:
-			if _, ok := t.publisher().(io.Closer); !ok {
+			if _, ok := relay.As[io.Closer](t.publisher()); !ok {
 				t.Skip("the publisher is not an io.Closer")
 			}
 		default: // Target.lacks checks the other needs
