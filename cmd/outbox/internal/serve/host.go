@@ -105,6 +105,7 @@ func (h *host) run(ctx context.Context, choose func() (fleet, error)) (err error
 		}
 		defer h.site.close() //nolint:contextcheck // runs after ctx has ended
 	}
+	defer h.stop(nil) // end the site's background reads before the databases close
 	err = h.start(ctx, f)
 	switch {
 	case err == nil:
