@@ -111,7 +111,7 @@ func TestWrapperCannotReorderABatch(t *testing.T) {
 			return errs
 		},
 		"OwnContext": func(_ context.Context, messages []relay.Message, next relay.Publisher) []error {
-			return next.Publish(t.Context(), messages) //nolint:contextcheck // that is the wrapper's mistake
+			return next.Publish(t.Context(), messages)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

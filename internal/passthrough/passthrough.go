@@ -36,12 +36,12 @@ func SettingsOf(ctx context.Context) Settings {
 }
 
 // A Source applies the [Settings] in the context of Receive.
-type Source interface{ appliesSettings() }
+type Source interface{ readsContext() }
 
 // Applies makes the type that embeds it a [Source].
 type Applies struct{}
 
-func (Applies) appliesSettings() {}
+func (Applies) readsContext() {}
 
 type insistKey struct{}
 

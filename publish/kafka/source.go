@@ -38,6 +38,8 @@ type Source struct {
 // appliesSettings keeps the embedded field private.
 type appliesSettings = passthrough.Applies
 
+var _ passthrough.Source = Source{}.appliesSettings
+
 // NewSource returns a source. It takes brokers and options as [Connect] does, and does no I/O.
 //
 // Options may also change the group's timeouts and balancer, and the size of fetches. The source overrides

@@ -41,6 +41,8 @@ type Source struct {
 // appliesSettings keeps the embedded field private.
 type appliesSettings = passthrough.Applies
 
+var _ passthrough.Source = Source{}.appliesSettings
+
 var (
 	_ receive.Source    = (*Source)(nil)
 	_ receive.Unordered = (*Source)(nil)

@@ -43,6 +43,8 @@ type Source struct {
 // appliesSettings keeps the embedded field private.
 type appliesSettings = passthrough.Applies
 
+var _ passthrough.Source = Source{}.appliesSettings
+
 var _ receive.Source = (*Source)(nil)
 
 // lastAck is how long a source that stops may still acknowledge.

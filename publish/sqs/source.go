@@ -67,6 +67,8 @@ type Source struct {
 // appliesSettings keeps the embedded field private.
 type appliesSettings = passthrough.Applies
 
+var _ passthrough.Source = Source{}.appliesSettings
+
 var _ receive.Unordered = (*Source)(nil)
 
 // NewSource returns a source. It refuses to read a standard queue; see [Source.AllowUnordered].

@@ -44,7 +44,7 @@ func (p *Pace) Step(reached func(time.Time) bool) {
 	p.Promised = 0
 	for len(p.lots) > 0 && reached(p.lots[0]) {
 		p.lots = p.lots[1:]
-		p.tokens = p.tokens + p.lot()
+		p.tokens += p.lot()
 	}
 }
 

@@ -121,7 +121,7 @@ func (w *Window) Add(items []Item) {
 		it := &items[i]
 		w.items = append(w.items, it)
 		w.Load = w.Load.Plus(it.Load())
-		w.added = w.added + 1
+		w.added++
 		it.order = w.added
 		if it.Outcome != Waiting {
 			w.Outcomes++
