@@ -69,6 +69,9 @@ func TestMiddlewareCannotReorderAKey(t *testing.T) {
 		errs := next.Publish(ctx, messages)
 		if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 			copy(errs[i:], next.Publish(ctx, messages[i:]))
+			if errs[i] != nil {
+				t.Errorf("the middleware could not try again: %v", errs[i])
+			}
 		}
 		return errs
 	}
