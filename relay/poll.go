@@ -177,6 +177,7 @@ func (d *driver) finishPoll(began time.Time, found []dialect.Candidate, rules *r
 	d.endWaitForRules(began, err)
 	d.readHorizon(false)
 	if d.isDrain() && !d.stopped() && !d.ending {
+		d.readPeers() // the next step would no longer see these offers
 		d.claimOffers()
 		d.ending = d.enough()
 	}
