@@ -25,12 +25,22 @@ type wrapper struct {
 }
 
 func (w *wrapper) Publish(ctx context.Context, messages []Message) []error {
-	guard := newOrderGuard(messages)
-	next := func(ctx context.Context, part []Message) []error { return guard.publish(ctx, part, w.next) }
-	return w.middleware(ctx, messages, PublisherFunc(next))
+	return w.middleware(ctx, messages, guarded{next: w.next, guard: newOrderGuard(messages)})
 }
 
 func (w *wrapper) Unwrap() Publisher { return w.next }
+
+// guarded is the publisher that middleware gets for one call.
+type guarded struct {
+	next  Publisher
+	guard *orderGuard
+}
+
+func (g guarded) Publish(ctx context.Context, part []Message) []error {
+	return g.guard.publish(ctx, part, g.next)
+}
+
+func (g guarded) Unwrap() Publisher { return g.next }
 
 // As returns the first publisher in the chain of p that implements T, and reports whether there is one. The chain
 // is p, followed by the publishers found by calling an Unwrap() Publisher method repeatedly, as in [errors.As].

@@ -80,6 +80,12 @@ func TestAs(t *testing.T) {
 	if o, ok := relay.As[relay.Orderer](twoWrappers(orderedDecorator{decorator{inner}})); !ok || !o.KeepsOrder() {
 		t.Error("a wrapper's own method does not come first")
 	}
+	relay.Wrap(inner, func(_ context.Context, _ []relay.Message, next relay.Publisher) []error {
+		if _, ok := relay.As[relay.Destinations](next); !ok {
+			t.Error("middleware cannot ask next for its destinations")
+		}
+		return nil
+	}).Publish(t.Context(), nil)
 	for _, p := range []relay.Publisher{nil, decorator{}, relay.Wrap(nil, passOn), twoWrappers(opaque{inner})} {
 		if _, ok := relay.As[relay.Orderer](p); ok {
 			t.Errorf("As finds an Orderer in %#v", p)
