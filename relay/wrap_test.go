@@ -33,12 +33,26 @@ type capable struct{ called sync.Map }
 func (c *capable) note(method string) { c.called.Store(method, true) }
 
 func (*capable) Publish(context.Context, []relay.Message) []error { return nil }
-func (c *capable) KeepsOrder() bool { c.note("KeepsOrder"); return false }
 
-func (c *capable) OneByOne(string) bool { c.note("OneByOne"); return true }
+func (c *capable) KeepsOrder() bool {
+	c.note("KeepsOrder")
+	return false
+}
 
-func (c *capable) Destination(string) string { c.note("Destination"); return "bank" }
-func (c *capable) Close() error              { c.note("Close"); return nil }
+func (c *capable) OneByOne(string) bool {
+	c.note("OneByOne")
+	return true
+}
+
+func (c *capable) Destination(string) string {
+	c.note("Destination")
+	return "bank"
+}
+
+func (c *capable) Close() error {
+	c.note("Close")
+	return nil
+}
 
 func (c *capable) Classify(string, string) relay.Class {
 	c.note("Classify")
