@@ -35,7 +35,7 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 		switch {
 		case h.closed() && it.Part != 0: // or the lane's next owner would form the same batch
 			d.park(h, q.Pop(), it.Err, 0)
-		case h.closed() && it.Marked: // or the lane's next owner would suspect it
+		case h.closed() && it.Marked(): // or the lane's next owner would suspect it
 			d.park(h, q.Pop(), errUnreleased, 0)
 		case h.closed():
 			h.window.Finish(q.Pop(), window.Left)
@@ -86,7 +86,11 @@ func (d *driver) inWay(h *hold, it *window.Item) bool {
 func (d *driver) skipRetry(h *hold, q *window.Queue) {
 	it := q.Pop()
 	roll := d.relay.dice
-	if it.Marked || it.Unwanted && h.reader.due.hasBacklog() {
+	if it.Marked() {
+		d.park(h, it, d.setAsideError(q.Flow.Class), d.cfg.BreakerMin)
+		return
+	}
+	if it.Unwanted && h.reader.due.hasBacklog() {
 		d.park(h, it, d.setAsideError(q.Flow.Class), roll.Jitter(d.cfg.BreakerMax))
 		return
 	}

@@ -1,10 +1,10 @@
 package relay
 
 import (
-	"errors"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -19,11 +19,12 @@ type call struct {
 func (d *driver) startCall(h *hold, q *window.Queue, items []*window.Item) *call {
 	r := d.relay
 	c := d.addCall(h, q, items)
-	marks := d.markWatched(items)
+	d.markWatched(h, q, items)
 	isHandler := q.Flow.Class.IsHandler()
 	rules := d.cfg.rules(q.Flow.Class)
 	about := handling.Call{Batch: len(items) > 1, Brief: d.cfg.UntilEmpty, Paused: r.gates.Pauses(), Trail: h.trail}
 	done := r.paceEntry(&rules, q.Gate, len(items))
+	permit := r.newPermit(q.Gate, len(items))
 	d.start(func() func() {
 		defer done()
 		messages := make([]Message, len(items))
@@ -33,7 +34,7 @@ func (d *driver) startCall(h *hold, q *window.Queue, items []*window.Item) *call
 			messages[i].Prefix = r.cfg.Prefix
 		}
 		note := r.checkHashes(items, messages)
-		if err := r.storeMarks(h.publishing, h.lease, marks); err != nil {
+		if err := awaitMarks(items); err != nil {
 			return func() { d.finishCall(h, c, all(len(items), errStopped)) }
 		}
 
@@ -42,10 +43,10 @@ func (d *driver) startCall(h *hold, q *window.Queue, items []*window.Item) *call
 		if isHandler {
 			errs = d.handle(h.publishing, h.lease, rules, about, messages)
 		} else {
-			errs = r.publish(h.publishing, rules.Timeout, errPublishTimeout, messages)
+			errs = r.publish(passthrough.WithPermit(h.publishing, permit), rules.Timeout, errPublishTimeout, messages)
 		}
-		if !errors.Is(errs[0], errRecalled) {
-			r.observe(Attempted{Lane: h.lease.Lane, Messages: messages, Errors: errs, Waited: began.Sub(items[0].Read), Took: time.Since(began)})
+		if tried, results := withoutRecalled(messages, errs); len(tried) > 0 {
+			r.observe(Attempted{Lane: h.lease.Lane, Messages: tried, Errors: results, Waited: began.Sub(items[0].Read), Took: time.Since(began)})
 		}
 		return func() {
 			r.notes.add(d.now, note)

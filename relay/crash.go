@@ -1,14 +1,12 @@
 package relay
 
 import (
-	"cmp"
-	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/lastreason"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -17,8 +15,9 @@ import (
 // so any relay can take the next:
 //
 //  1. After a lease has expired, the lane's first messages are parked and watched.
-//  2. A watched message is marked before its call, and its outcome replaces the mark. That costs no attempt.
-//  3. A message that still has the mark is a suspect. It is tried alone, and its attempt is stored beforehand.
+//  2. A watched message is marked shortly before its call, and its outcome replaces the mark. That costs no attempt.
+//  3. A message that still has the mark is a suspect. Many suspects are tried by halves, with no other call under way.
+//  4. Each of the last few is tried alone, and its attempt is stored beforehand.
 //     Only this step blames a crash, since a reason stays with a message that is published or discarded.
 
 var (
@@ -86,9 +85,59 @@ func (d *driver) sendSuspect() bool {
 	if taken {
 		return d.sendSuspect() // another relay was quicker
 	}
-	d.relay.observe(Suspected{Message: message(h.lease, q.Front())})
-	s.call = d.startCall(h, q, q.Take(1))
+	items := d.takeSuspects(q)
+	if len(items) == 1 {
+		d.relay.observe(Suspected{Message: message(h.lease, items[0])})
+		d.markSuspect(h, items[0])
+	} else {
+		d.markGroup(h, q, items)
+	}
+	s.call = d.startCall(h, q, items)
 	return recent(s.call)
+}
+
+// fewSuspects is how many suspects are tried one by one. That takes less time than the crashes of further halving.
+const fewSuspects = 16
+
+// takeSuspects takes half of a queue's suspects, as far as they fit into a call. If there are few, it takes one.
+func (d *driver) takeSuspects(q *window.Queue) []*window.Item {
+	const parked = true
+	fits := func(it *window.Item) bool {
+		return mayShareCall(it) && it.Flow == q.Flow && it.Gate == q.Gate && !d.expired(it)
+	}
+	n := len(q.Upcoming(nil, math.MaxInt, fits))
+	if n <= fewSuspects || !fits(q.Front()) {
+		return q.Take(1)
+	}
+	most := min(n/2, d.callSize(q), q.Gate.Allows(parked))
+	items := q.TakeWhile(most, fits)
+	if d.relay.ordered || q.Flow.Class.IsHandler() {
+		return window.Follow(items, most, fits)
+	}
+	return items
+}
+
+// mayShareCall reports whether a suspect may be tried with others. One that has crashed alone may not, nor one whose handler has failed.
+func mayShareCall(it *window.Item) bool {
+	handlerFailed := it.Flow.Class.IsHandler() && (it.Row.Attempts > 0 || it.Part != 0)
+	return it.Kind == window.Suspect && lastreason.Parse(it.Row.LastReason) == lastreason.Begun && !handlerFailed
+}
+
+// callSize returns how many messages of a queue share a call in a backlog.
+func (d *driver) callSize(q *window.Queue) int {
+	r := d.relay
+	switch {
+	case q.Flow.Single():
+		return 1
+	case q.Flow.Class.IsHandler():
+		return max(1, q.Flow.Class.Rules.Batch)
+	case r.serial != nil && r.serial.OneByOne(q.Topic):
+		return 1
+	case r.ordered:
+		return d.cfg.PublishSize
+	default:
+		return min(d.cfg.PublishSize, r.batch.Part(r.concurrency).Rows)
+	}
 }
 
 func (d *driver) nextSuspect() (*hold, *window.Queue) {
@@ -102,54 +151,16 @@ func (d *driver) nextSuspect() (*hold, *window.Queue) {
 	return nil, nil
 }
 
-// clearSuspect ends a suspect's try if it is among the settled items. Other messages then get as much
-// time as they have waited, up to a turn.
+// clearSuspect ends a suspect's try if it is among the settled items.
 func (d *driver) clearSuspect(settled []*window.Item) {
-	if s := d.suspects; s.call != nil && slices.Contains(settled, s.call.items[0]) {
-		d.suspects = suspects{next: d.now.Add(min(d.now.Sub(s.since), d.cfg.Turn))}
-		suspecting.Store(false)
+	if c := d.suspects.call; c != nil && slices.Contains(settled, c.items[0]) {
+		d.endSuspectTry()
 	}
 }
 
-// markWatched flags a call's watched items. It returns what to store before the call, in case the process does not survive it.
-func (d *driver) markWatched(items []*window.Item) (marks []dialect.Failure) {
-	for _, it := range items {
-		if !it.Watched {
-			continue
-		}
-		f := withReason(it, lastreason.BegunText)
-		if it.Kind == window.Suspect {
-			f.Reason = lastreason.CrashedText
-			f.Attempts++
-			rules := d.cfg.rules(it.Flow.Class)
-			f.Delay = d.relay.dice.Retry(f.Attempts, rules.RetryMin, rules.RetryMax)
-		}
-		it.Marked = true
-		marks = append(marks, f)
-	}
-	return marks
-}
-
-// withReason returns what gives a parked message a reason, and costs it nothing.
-func withReason(it *window.Item, reason string) dialect.Failure {
-	return dialect.Failure{Ref: it.Row.Ref(), Attempts: it.Row.Attempts, Blocking: it.Row.KeyHash.Valid, Reason: reason}
-}
-
-// unmark returns what takes back the mark of a message that is held again. It would be a suspect otherwise.
-func unmark(it *window.Item) dialect.Failure {
-	return withReason(it, cmp.Or(it.Row.LastReason, lastreason.UnreleasedText))
-}
-
-// storeMarks stores the marks of a call. If that fails, the call must not begin.
-func (r *Relay) storeMarks(ctx context.Context, lease dialect.Lease, marks []dialect.Failure) error {
-	if len(marks) == 0 {
-		return nil
-	}
-	s := settler{relay: r, lease: lease}
-	err := s.once(ctx, dialect.Settlement{FailedParked: marks}, r.cfg.Lease)
-	err = r.shrink(ctx, len(marks), err)
-	if err != nil && !errors.Is(err, errLeaseLost) { // the next poll or renewal reports a lost lease
-		r.erred(ctx, "settle", err)
-	}
-	return err
+// endSuspectTry gives other messages as much time as they have waited, up to a turn.
+func (d *driver) endSuspectTry() {
+	waited := d.now.Sub(d.suspects.since)
+	d.suspects = suspects{next: d.now.Add(min(waited, d.cfg.Turn))}
+	suspecting.Store(false)
 }

@@ -2,8 +2,7 @@ package relay
 
 import (
 	"context"
-	"errors"
-	"fmt"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/expiry"
@@ -11,12 +10,6 @@ import (
 )
 
 // This file keeps messages from being tried after their deadline.
-
-// The results of a call that was not made, because one of its messages expired at the last moment.
-var (
-	errRecalled = errors.New("call recalled")
-	errExpired  = fmt.Errorf("%w: the message has expired", errRecalled)
-)
 
 // mayExpire reports whether a message can have a deadline. An operator has asked for a replay, and a revision would leave a gap.
 func mayExpire(it *window.Item) bool {
@@ -59,40 +52,27 @@ func (d *driver) expired(it *window.Item) bool {
 	return !end.IsZero() && d.reachedOrSetTimer(d.relay.clock.local(end))
 }
 
-// expire gives a message up, which frees its key.
-func (d *driver) expire(h *hold, it *window.Item) {
-	it.Deadline = deadline(it)
-	if it.Parked() {
+// expire gives a message up, with the later ones of its key that have expired too. The settle then frees the key.
+func (d *driver) expire(h *hold, head *window.Item) {
+	expired := h.window.Expire(head, func(it *window.Item) bool { return it.Kind != window.Unsent && d.expired(it) })
+	for _, it := range expired {
+		it.Deadline = deadline(it)
+		if !it.Parked() {
+			continue
+		}
 		h.unshelver.noteExpiry()
 		for _, p := range it.Gate.Paces() {
 			p.Expired = d.now
 		}
 	}
-	h.window.Finish(it, window.Expired)
 }
 
-// dropExpired expires those of a call's messages whose deadline has come, and returns the rest.
+// dropExpired expires those of a call's messages whose deadline has come, and returns the messages of the other keys.
 func (d *driver) dropExpired(h *hold, items []*window.Item) []*window.Item {
-	rest := items[:0]
 	for _, it := range items {
-		if d.expired(it) && it.Head() {
+		if it.Head() && d.expired(it) {
 			d.expire(h, it)
-		} else {
-			rest = append(rest, it)
 		}
 	}
-	return rest
-}
-
-// recallErrors returns the results of a call if one of its messages has expired while it waited to begin. Otherwise it returns nil.
-func (r *Relay) recallErrors(messages []Message) (errs []error) {
-	for i := range messages {
-		if end := messages[i].Deadline; !end.IsZero() && !r.clock.now().Before(end) {
-			if errs == nil {
-				errs = all(len(messages), errRecalled)
-			}
-			errs[i] = errExpired
-		}
-	}
-	return errs
+	return slices.DeleteFunc(items, func(it *window.Item) bool { return !it.Taken() })
 }

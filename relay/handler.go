@@ -82,7 +82,7 @@ func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handl
 
 // hasNoResult reports whether a batch's error means that its handler has hung or panicked.
 func hasNoResult(err error) bool {
-	if err == nil || errors.Is(err, errRecalled) {
+	if err == nil || recalled(err) {
 		return false
 	}
 	return !isSplit(err) && !IsPermanent(err) && !IsUnavailable(err)

@@ -108,7 +108,7 @@ func settlement(items []*window.Item, archive bool) dialect.Settlement {
 		case window.Held:
 			if !it.Parked() { // a parked row after its head is already held
 				s.Hold = append(s.Hold, it.Row.Ref())
-			} else if it.Marked {
+			} else if it.Marked() {
 				*failures = append(*failures, unmark(it))
 			}
 		default:

@@ -26,19 +26,15 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 	w := &h.window
 	early := passedEarly(c.items, errs)
 	for i, it := range c.items {
-		switch {
-		case !it.Head():
-		case errs[i] == nil:
+		if it.Head() && errs[i] == nil {
 			it.Flow.Accept(d.now, c.Began)
 			w.Finish(it, window.Accepted)
 			h.turn.took = d.now.Sub(c.Began)
-		case errors.Is(errs[i], errExpired):
-			d.expire(h, it)
 		}
 	}
 	var failed []int
 	for i, it := range c.items {
-		if it.Head() && !early[it] && !errors.Is(errs[i], errRecalled) {
+		if it.Head() && !early[it] && !recalled(errs[i]) {
 			failed = append(failed, i)
 		}
 	}
@@ -51,6 +47,9 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 	}
 	for _, it := range c.items {
 		w.Return(it)
+	}
+	if c == d.suspects.call && c.items[0].Outcome == window.Waiting { // no settle will end the try
+		d.endSuspectTry()
 	}
 	c.End(d.now)
 	h.calls = without(h.calls, c)

@@ -135,7 +135,8 @@ func (d *driver) startPoll() {
 		r.lanes[i].changed = false
 	}
 	floors := r.floors.ForPoll()
-	rules := &rulesRead{State: r.controls.state(), readable: r.controls.readable, surveyDue: d.surveyDue()}
+	plan := d.planSurvey()
+	rules := &rulesRead{State: r.controls.state(), readable: r.controls.readable, plan: plan}
 	var found []dialect.Candidate
 	d.query(d.stop, "poll", func(ctx context.Context) (err error) {
 		if r.sweeper != nil {

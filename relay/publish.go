@@ -10,13 +10,17 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox/internal/passthrough"
 )
 
 // publish runs Publish with a timeout, whose cause is late. It returns one result per message. All messages fail
 // if the publisher panics, miscounts its results, or ignores the end of its context.
 func (r *Relay) publish(ctx context.Context, timeout time.Duration, late error, messages []Message) []error {
-	if errs := r.recallErrors(messages); errs != nil {
-		return errs
+	for i := range messages {
+		if r.clock.passed(messages[i].Deadline) { // it has expired while the call waited to begin
+			return all(len(messages), passthrough.ErrRecalled)
+		}
 	}
 	id := messages[0].ID
 	if err := r.abandoned.refusal(id); err != nil {

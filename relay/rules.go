@@ -18,8 +18,9 @@ import (
 type controls struct {
 	rules     []control.Rule
 	handlers  control.Handlers
-	readable  bool        // the last poll has brought a stamp
-	allPaused atomic.Bool // the whole outbox is paused
+	readable  bool         // the last poll has brought a stamp
+	allPaused atomic.Bool  // the whole outbox is paused
+	changes   atomic.Int64 // counts how often the rules have changed here
 	// polled is when the last successful poll began, and followed when the rules last changed here.
 	polled, followed time.Time
 }
@@ -29,11 +30,11 @@ func (c *controls) state() control.State { return control.State{Rules: c.rules, 
 // rulesRead is the part of a poll that reads rules and shelves.
 type rulesRead struct {
 	control.State
-	readable  bool
-	changed   bool // the rules have changed
-	surveyDue bool
-	surveyed  bool // shelves has a survey's result
-	shelves   []dialect.LaneShelf
+	readable bool
+	changed  bool      // the rules have changed
+	plan     *shelfSet // nil if no survey is due
+	surveyed bool      // shelves has a survey's result
+	shelves  []dialect.LaneShelf
 }
 
 // readRules runs after a poll. It fails if the rules have changed and cannot be read, unless a grant is missing.
@@ -55,7 +56,7 @@ func (r *Relay) readRules(ctx context.Context, read *rulesRead) error {
 		case err == nil:
 			read.changed = len(read.Rules) > 0 || len(state.Rules) > 0
 			read.State = state
-			read.surveyDue = true
+			read.plan = fullSurvey(state.Rules, r.clock.now())
 		case r.classify(err) == dialect.Missing:
 			r.erred(ctx, "read controls", err)
 		default:
@@ -65,8 +66,8 @@ func (r *Relay) readRules(ctx context.Context, read *rulesRead) error {
 	if err := r.admit(ctx, read.Handlers); err != nil {
 		return err
 	}
-	if read.surveyDue {
-		shelves, err := r.survey(ctx, read.Rules)
+	if read.plan != nil {
+		shelves, err := r.survey(ctx, read.Rules, read.plan)
 		if err != nil {
 			r.erred(ctx, "read shelves", err)
 		}
@@ -82,9 +83,12 @@ func (d *driver) applyRules(read *rulesRead) {
 	d.relay.controls.handlers = read.Handlers
 	if read.changed {
 		d.follow(read.Rules)
+		d.relay.shelves.current = false // a pause may have ended since the survey was planned
 	}
 	if read.surveyed {
 		d.applySurvey(read.shelves)
+	} else if read.plan != nil {
+		d.relay.shelves.current = false
 	}
 }
 
@@ -120,6 +124,7 @@ func (d *driver) follow(rules []control.Rule) {
 	now := d.relay.clock.now()
 	r.controls.rules = rules
 	r.controls.followed = d.now
+	r.controls.changes.Add(1)
 	r.gates.Update(rules, now)
 	r.controls.allPaused.Store(r.gates.AllPaused())
 	for _, h := range d.holds {
@@ -157,7 +162,7 @@ func (d *driver) endPauses() {
 	r := d.relay
 	if end := r.gates.NextEnd(); !end.IsZero() && d.reachedOrSetTimer(r.clock.local(end)) {
 		d.follow(r.controls.rules)
-		r.shelves.surveyAt = time.Time{}
+		r.shelves.current = false
 		d.pollNow()
 	}
 }

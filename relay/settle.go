@@ -47,6 +47,9 @@ func (d *driver) mustSettleNow(h *hold) bool {
 	if h.lost() || d.suspects.call != nil { // a suspect may end the process
 		return true
 	}
+	if h.window.Stalled {
+		return true
+	}
 	backlog := h.reader.hasBacklog()
 	readWaits := backlog || d.outOfBudget || h.reader.urgent
 	releaseWaits := h.closed() || d.ending
@@ -121,6 +124,7 @@ func (d *driver) settleLane(h *hold, items []*window.Item) {
 		}
 	}
 	d.start(func() func() {
+		_ = awaitMarks(items) // a mark that came later would replace the outcome
 		s.began = time.Now()
 		s.err = s.store(d.work, items)
 		if !s.renewed.IsZero() {
@@ -145,6 +149,9 @@ func (d *driver) finishSettle(h *hold, items []*window.Item, s *settler) {
 		d.noteStored(h, it)
 	}
 	for _, unit := range s.refused {
+		for _, it := range unit {
+			h.window.Unstored(it)
+		}
 		h.reader.pinned()
 		isNew := h.lane.pins.add(d.now, unit)
 		if isNew {
@@ -153,6 +160,7 @@ func (d *driver) finishSettle(h *hold, items []*window.Item, s *settler) {
 	}
 	d.clearSuspect(items)
 	h.window.Settled()
+	h.prune()
 	h.reader.keysFreed()
 	if h.window.Load.Rows == 0 && !h.lost() && h.lane.pins.none() {
 		d.relay.floors.Rise(h.reader.mark, h.lease.Lane, h.reader.lastSeq)

@@ -15,7 +15,8 @@ import (
 
 // shelves is what a relay knows about all lanes' shelves.
 type shelves struct {
-	surveyed   bool
+	current    bool        // a full survey has begun since the start, the last end of a pause and the last failure
+	next       int         // where the next survey looks for messages that the relay does not expect
 	surveyAt   time.Time   // the earliest time for the next survey
 	offerFirst bool        // the last survey's lanes were offered before the poll's
 	some       atomic.Bool // a shelf has messages
@@ -41,7 +42,7 @@ func (d *driver) noteShelf(l *lane, shelf int) {
 func (d *driver) surveyDue() bool {
 	s := &d.relay.shelves
 	switch {
-	case !s.surveyed:
+	case !s.current:
 		return true
 	case len(d.relay.controls.rules) == 0 && !s.some.Load():
 		return false
@@ -52,9 +53,49 @@ func (d *driver) surveyDue() bool {
 	}
 }
 
-// survey reads the shelves. It also deletes the rules that nothing needs any more.
-func (r *Relay) survey(ctx context.Context, rules []control.Rule) ([]dialect.LaneShelf, error) {
-	found, err := control.Shelves(ctx, r.controller, r.db, r.cfg.Owner)
+// A shelfSet says which shelves a survey reads.
+type shelfSet [dialect.MaxShelves]bool
+
+// fullSurvey returns the plan of a survey after the rules have changed: every shelf that they do not close.
+func fullSurvey(rules []control.Rule, now time.Time) *shelfSet {
+	var plan shelfSet
+	for shelf := range plan {
+		plan[shelf] = shelf == 0 || !slices.ContainsFunc(rules, func(r control.Rule) bool { return r.Shelf == shelf && r.Paused(now) })
+	}
+	return &plan
+}
+
+// planSurvey chooses the shelves for the next poll to read, or returns nil. It leaves out closed shelves, so that pauses
+// cost no statements. Between two pauses, a shelf without a pace rarely gets messages, so those gaps take turns.
+func (d *driver) planSurvey() *shelfSet {
+	if !d.surveyDue() {
+		return nil
+	}
+	r := d.relay
+	s := &r.shelves
+	full := !s.current || d.cfg.UntilEmpty && d.polls.clean
+	s.current = true
+
+	var plan shelfSet
+	for i := range r.lanes {
+		for _, shelf := range r.lanes[i].shelves {
+			plan[shelf] = true
+		}
+	}
+	from, to := r.gates.NextGap(s.next)
+	s.next = to
+	for shelf := range plan {
+		inTurn := from <= shelf && shelf < to
+		expected := plan[shelf] || r.gates.Pace(shelf) != nil
+		plan[shelf] = (full || inTurn || expected) && !r.gates.Closed(shelf)
+	}
+	plan[0] = true // this query shows whether any shelf has messages
+	return &plan
+}
+
+// survey reads the planned shelves. It also deletes the rules that nothing needs any more.
+func (r *Relay) survey(ctx context.Context, rules []control.Rule, plan *shelfSet) ([]dialect.LaneShelf, error) {
+	found, err := control.Shelves(ctx, r.controller, r.db, r.cfg.Owner, func(shelf int) bool { return plan[shelf] })
 	if err != nil || len(rules) == 0 {
 		return found, err
 	}
@@ -63,7 +104,7 @@ func (r *Relay) survey(ctx context.Context, rules []control.Rule) ([]dialect.Lan
 	}
 	for i := range rules {
 		rule := &rules[i]
-		if rule.Shelf < 0 || !rule.Obsolete(r.clock.now()) {
+		if rule.Shelf < 0 || !plan[rule.Shelf] || !rule.Obsolete(r.clock.now()) {
 			continue
 		}
 		inUse := slices.ContainsFunc(found, func(s dialect.LaneShelf) bool { return s.Shelf == rule.Shelf })
@@ -102,7 +143,6 @@ func (d *driver) applySurvey(found []dialect.LaneShelf) {
 
 	s.some.Store(len(found) > 0)
 	s.open.Store(open)
-	s.surveyed = true
 	s.surveyAt = d.now.Add(time.Second)
 	if open {
 		s.surveyAt = d.now.Add(maxShortWait)

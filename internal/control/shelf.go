@@ -18,9 +18,13 @@ func ShelfDelay(shelf int, now time.Time) time.Duration {
 	return dialect.ShelfStart(shelf).Add(margin).Sub(now.Truncate(cycle))
 }
 
-// Shelves lists every lane's shelves that have rows. It takes one query for each such shelf, and one more.
-func Shelves(ctx context.Context, c dialect.Controller, db dialect.DB, owner string) (all []dialect.LaneShelf, err error) {
+// Shelves lists each lane's wanted shelves that have rows. It takes one query for each such shelf, and at most one more for each
+// run of wanted shelves. It also lists the other shelves that it comes across.
+func Shelves(ctx context.Context, c dialect.Controller, db dialect.DB, owner string, wanted func(shelf int) bool) (all []dialect.LaneShelf, err error) {
 	for from := 0; from < dialect.MaxShelves; from++ {
+		if !wanted(from) {
+			continue
+		}
 		firsts, err := c.Shelves(ctx, db, owner, from)
 		if err != nil || len(firsts) == 0 {
 			return all, err

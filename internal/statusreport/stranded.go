@@ -21,16 +21,18 @@ func (c Controls) leavesShelved(ctx context.Context, o *outbox.Outbox) bool {
 		if err != nil {
 			return false, err
 		}
-		shelves, err := control.Shelves(ctx, controller, o.DB(), "survey")
+		var scopes [dialect.MaxShelves]outbox.Scope // a shelf without a rule may hold any message
+		for i := range rules {
+			if shelf := rules[i].Shelf; shelf >= 0 {
+				scopes[shelf] = outbox.Scope(rules[i].Scope)
+			}
+		}
+		shelves, err := control.Shelves(ctx, controller, o.DB(), "survey", func(shelf int) bool { return !c.pausesScope(scopes[shelf]) })
 		if err != nil {
 			return false, err
 		}
 		for _, s := range slices.CompactFunc(shelves, func(a, b dialect.LaneShelf) bool { return a.Shelf == b.Shelf }) {
-			var scope outbox.Scope // a shelf without a rule may hold any message
-			if i := slices.IndexFunc(rules, func(r control.Rule) bool { return r.Shelf == s.Shelf }); i >= 0 {
-				scope = outbox.Scope(rules[i].Scope)
-			}
-			if !c.pausesShelved(ctx, o, scope) {
+			if !c.pausesShelved(ctx, o, scopes[s.Shelf]) {
 				return true, nil
 			}
 		}
@@ -39,10 +41,15 @@ func (c Controls) leavesShelved(ctx context.Context, o *outbox.Outbox) bool {
 	return left
 }
 
+// pausesScope reports whether one pause covers a whole scope.
+func (c Controls) pausesScope(s outbox.Scope) bool {
+	return slices.ContainsFunc(c.List, func(one outbox.Control) bool { return one.Paused && Covers(one.Scope, s) })
+}
+
 // pausesShelved reports whether the pauses are sure to cover the shelved messages of a scope: one covers
 // the scope, or the messages are few and each is covered.
 func (c Controls) pausesShelved(ctx context.Context, o *outbox.Outbox, s outbox.Scope) bool {
-	if slices.ContainsFunc(c.List, func(one outbox.Control) bool { return one.Paused && Covers(one.Scope, s) }) {
+	if c.pausesScope(s) {
 		return true
 	}
 	some, err := Within(ctx, glance/2, func(ctx context.Context) ([]outbox.Parked, error) {

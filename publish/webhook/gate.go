@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -94,6 +95,9 @@ func (g *gate) pass(ctx context.Context, topic string, request func() error) (wa
 	began := time.Now()
 	defer time.AfterFunc(slowAfter, func() { g.with(func() { g.queue.overdue(t) }) }).Stop()
 	err = request()
+	if errors.Is(err, passthrough.ErrRecalled) {
+		return waited, err // it says nothing about the host
+	}
 	took, canceled := time.Since(began), errors.Is(ctx.Err(), context.Canceled)
 
 	g.mu.Lock()

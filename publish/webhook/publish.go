@@ -3,9 +3,11 @@ package webhook
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -13,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/redact"
 	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
@@ -75,6 +78,10 @@ func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) erro
 	if err := p.gone.check(u); err != nil {
 		return err // the URL answered 410 while this message waited for a slot
 	}
+	permit := passthrough.PermitOf(ctx)
+	if !permit.Valid(m.Deadline) {
+		return passthrough.ErrRecalled
+	}
 	authorization, keys, err := p.credentials(ctx)
 	if err != nil {
 		return relay.Unavailable(err)
@@ -85,10 +92,17 @@ func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) erro
 	}
 	answering, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var connected atomic.Bool
+	var connected, recalled atomic.Bool
 	trace := &httptrace.ClientTrace{
 		GetConn: func(string) { connected.Store(false) }, // net/http retries if an idle connection fails
-		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
+		GotConn: func(info httptrace.GotConnInfo) {
+			connected.Store(true)
+			allowed := permit.Use(m.Deadline) // connecting may have taken long
+			if !allowed {
+				recalled.Store(true)
+				abort(info.Conn, cancel)
+			}
+		},
 	}
 	request, err := http.NewRequestWithContext(httptrace.WithClientTrace(answering, trace), http.MethodPost, u.String(), bytes.NewReader(body))
 	if err != nil {
@@ -96,6 +110,9 @@ func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) erro
 	}
 	request.Header = header
 	answer, err := p.client.Do(request)
+	if err != nil && recalled.Load() {
+		return passthrough.ErrRecalled
+	}
 	if err != nil {
 		err = redact.URL(err)
 		unsent := errors.As(err, new(unsentError))
@@ -110,6 +127,17 @@ func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) erro
 		return p.gone.stop(u)
 	}
 	return verdict(answer)
+}
+
+// abort keeps a request from being written to its connection. HTTP/2 checks the context first, and
+// shares the connection with other requests. HTTP/1 does neither.
+func abort(conn net.Conn, cancel context.CancelFunc) {
+	cancel()
+	secure, ok := conn.(*tls.Conn)
+	isHTTP2 := ok && secure.ConnectionState().NegotiatedProtocol == "h2"
+	if conn != nil && !isHTTP2 {
+		_ = conn.Close()
+	}
 }
 
 // drain reads the response body so that the connection can be reused. It gives up on a long or

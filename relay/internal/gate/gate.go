@@ -79,6 +79,22 @@ func (g *Gate) Queue(n int) (begin func()) {
 	return sync.OnceFunc(func() { add(-n) })
 }
 
+// MaySend reports whether each pace lets a publisher send a message now. Any goroutine may call it.
+func (g *Gate) MaySend() bool {
+	return !slices.ContainsFunc(g.Paces(), func(p *Pace) bool { return p.sends.empty() })
+}
+
+// CountSend is like MaySend, but also counts the message.
+func (g *Gate) CountSend() bool {
+	for _, p := range slices.Backward(g.Paces()) { // a refusal must not waste a token of the slowest pace
+		taken := p.sends.take()
+		if !taken {
+			return false
+		}
+	}
+	return true
+}
+
 // Shelf returns the shelf of the rule that keeps a message back. Call it only if Allows returns 0.
 func (g *Gate) Shelf(parked bool) int {
 	if g.pause != nil {
@@ -170,6 +186,22 @@ func (s *Set) combine(what dialect.TopicType) *Gate {
 // Closed reports whether a shelf's rule is a pause.
 func (s *Set) Closed(shelf int) bool {
 	return slices.ContainsFunc(s.pauses, func(r control.Rule) bool { return r.Shelf == shelf })
+}
+
+// NextGap returns the first run of open shelves at or after a shelf. After the last run, it returns the first.
+func (s *Set) NextGap(shelf int) (from, to int) {
+	from = shelf
+	for from < dialect.MaxShelves && s.Closed(from) {
+		from++
+	}
+	if from == dialect.MaxShelves && shelf > 0 {
+		return s.NextGap(0)
+	}
+	to = from
+	for to < dialect.MaxShelves && !s.Closed(to) {
+		to++
+	}
+	return from, to
 }
 
 // AllPaused reports whether the whole outbox is paused.

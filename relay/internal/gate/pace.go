@@ -1,12 +1,16 @@
 package gate
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
 // Pace is a relay's share of a rate. Each try takes a token. The relay books tokens in lots of a tenth of a
 // second, and holds at most two lots, which bounds how far it can run ahead.
+//
+// Calls that wait inside a publisher could pile up with their tokens, and then go at once. So each
+// lot also fills a second bucket of the same size, which such a publisher draws on when it sends.
 type Pace struct {
 	Shelf int
 	// Wanted reports whether a message waits for a token, and Promised counts the tokens that parked messages are about to take.
@@ -22,6 +26,36 @@ type Pace struct {
 	lots    []time.Time // when each booked lot begins
 	booking bool
 	queued  atomic.Int64 // the tokens of calls that wait to begin
+	sends   bucket
+}
+
+// A bucket holds tokens for any goroutine.
+type bucket struct {
+	mu     sync.Mutex
+	tokens int
+}
+
+func (b *bucket) add(n, most int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.tokens = min(b.tokens+n, most)
+}
+
+func (b *bucket) empty() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.tokens == 0
+}
+
+// take takes a token, and reports whether there was one.
+func (b *bucket) take() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.tokens == 0 {
+		return false
+	}
+	b.tokens--
+	return true
 }
 
 func (p *Pace) most() int { return max(1, int(p.rate/5)) }
@@ -45,6 +79,7 @@ func (p *Pace) Step(reached func(time.Time) bool) {
 	for len(p.lots) > 0 && reached(p.lots[0]) {
 		p.lots = p.lots[1:]
 		p.tokens += p.lot()
+		p.sends.add(p.lot(), p.most())
 	}
 }
 

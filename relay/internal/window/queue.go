@@ -53,6 +53,22 @@ func (q *Queue) TakeWhile(most int, ok func(*Item) bool) []*Item {
 	return q.Take(n)
 }
 
+// Upcoming returns up to most items that are likely to be taken after the given ones: the queue's
+// own, and then the next of each key in turn. In each key it stops at the first item that ok rejects.
+func (q *Queue) Upcoming(taken []*Item, most int, ok func(*Item) bool) (upcoming []*Item) {
+	line := slices.Clone(q.items)
+	for _, it := range taken {
+		line = append(line, it.next)
+	}
+	for i := 0; i < len(line) && len(upcoming) < most; i++ {
+		if it := line[i]; it != nil && !it.taken && ok(it) {
+			upcoming = append(upcoming, it)
+			line = append(line, it.next)
+		}
+	}
+	return upcoming
+}
+
 // Has reports whether n items of a flow could be taken now, counting those that follow in their keys.
 func (w *Window) Has(n int, f *class.Flow) bool {
 	for _, q := range w.queues {

@@ -53,8 +53,8 @@ type Item struct {
 	Outcome Outcome
 	// Watched reports whether the row is marked before its call, and Unwanted whether its read asked to skip it.
 	Watched, Unwanted bool
-	// Marked reports whether its mark may have been stored.
-	Marked bool
+	// Mark, if set, stores the row's mark unless that was tried before, and returns the result.
+	Mark func() error
 	// Part numbers the half of a failed batch that the item is in, or is 0.
 	Part int
 	// Deadline is by the database's clock, or zero.
@@ -89,6 +89,12 @@ func (it *Item) TopicType() dialect.TopicType {
 // Head reports whether the item is its key's first waiting one.
 func (it *Item) Head() bool { return it.head && it.Outcome == Waiting }
 
+// Marked reports whether the row's mark may have been stored.
+func (it *Item) Marked() bool { return it.Mark != nil }
+
+// Taken reports whether the item was taken, and has not been finished or put back.
+func (it *Item) Taken() bool { return it.taken }
+
 // HoldsKey reports whether newer messages of its key must wait for the item's settle.
 func (it *Item) HoldsKey() bool {
 	return it.Row.KeyHash.Valid && (it.Parked() || it.Outcome != Accepted)
@@ -99,6 +105,7 @@ type Window struct {
 	Load     Load // the load of all items
 	Waiting  int  // items without an outcome
 	Outcomes int  // items that Collect would return
+	Stalled  bool // a key cannot go on until one of those is settled
 
 	items    []*Item // in the order read
 	queues   []*Queue
@@ -151,22 +158,59 @@ func (w *Window) promote(it *Item) {
 	}
 }
 
-// Finish sets the outcome of a head that was taken. After Accepted, Passed or Expired, the key's next item becomes
-// the head. Otherwise the key's other items are held, or left if the head was left.
+// Finish sets the outcome of a head that was taken. After Accepted, the key's next item becomes the head. After Passed or
+// Expired, that waits for the settle: until then a crash could bring the message back, behind newer ones. Otherwise
+// the key's other items are held, or left if the head was left.
 func (w *Window) Finish(it *Item, o Outcome) {
 	w.set(it, o)
-	if o == Accepted || o == Passed || o == Expired {
-		if it.next != nil {
-			w.advanced = true
-			w.promote(it.next)
-		}
-		return
+	switch {
+	case it.next == nil:
+	case o == Accepted:
+		w.advanced = true
+		w.promote(it.next)
+	case it.givenUp():
+		w.Stalled = true
+	case o == Left:
+		w.setFollowers(it, Left)
+	default:
+		w.setFollowers(it, Held)
 	}
-	if o != Left {
-		o = Held
-	}
+}
+
+func (it *Item) givenUp() bool { return it.Outcome == Passed || it.Outcome == Expired }
+
+// setFollowers gives an outcome to the later items of a key.
+func (w *Window) setFollowers(it *Item, o Outcome) {
 	for next := it.next; next != nil; next = next.next {
 		w.set(next, o)
+	}
+}
+
+// Expire finishes a head as Expired. It also expires each later item of the key for which also
+// is true, so that one settle serves all, and puts the others back. It returns the expired items.
+func (w *Window) Expire(head *Item, also func(*Item) bool) []*Item {
+	expired := []*Item{head}
+	for kept := head; kept.next != nil; {
+		it := kept.next
+		if !also(it) {
+			it.taken = false
+			kept = it
+			continue
+		}
+		kept.next = it.next
+		it.next = nil
+		w.set(it, Expired)
+		expired = append(expired, it)
+	}
+	w.Finish(head, Expired)
+	return expired
+}
+
+// Unstored records that an item's settle has failed. The items that waited for it are left.
+func (w *Window) Unstored(it *Item) {
+	if it.givenUp() {
+		w.setFollowers(it, Left)
+		it.next = nil
 	}
 }
 
@@ -222,11 +266,20 @@ func (w *Window) Collect() []*Item {
 		}
 	}
 	w.Outcomes = 0
+	w.Stalled = false
 	return items
 }
 
-// Settled removes the items that Collect has returned.
-func (w *Window) Settled() { w.remove(func(it *Item) bool { return it.settling }) }
+// Settled removes the items that Collect has returned. The keys that waited for that go on.
+func (w *Window) Settled() {
+	for _, it := range w.items {
+		if it.settling && it.givenUp() && it.next != nil {
+			w.advanced = true
+			w.promote(it.next)
+		}
+	}
+	w.remove(func(it *Item) bool { return it.settling })
+}
 
 // Trim gives waiting items the outcome Left until the remaining load is below most. It starts at the end of the keys
 // with the most items, and drops heads last, only those of the given kinds. It never drops taken or marked items, nor the heads of a failed batch.
@@ -242,7 +295,7 @@ func (w *Window) Trim(most Load, kinds ...Kind) {
 		if it.next != nil {
 			it.next.depth = it.depth + 1
 		}
-		if it.taken || it.Marked {
+		if it.taken || it.Marked() {
 			continue
 		}
 		if !it.head || it.Part == 0 && slices.Contains(kinds, it.Kind) {

@@ -48,7 +48,7 @@ func TestFinish(t *testing.T) {
 		waiting, outcomes int
 	}{
 		Accepted: {"A^^^^.", 5, 1},
-		Passed:   {"P^^^^.", 5, 1},
+		Passed:   {"P^.^^.", 5, 1},
 		Failed:   {"F^H^^H", 3, 3},
 		Died:     {"D^H^^H", 3, 3},
 		Left:     {"^^^", 3, 0},
@@ -91,13 +91,13 @@ func TestFollowAndReturn(t *testing.T) {
 	if show(w) != "!!!!." || run[2].Row.Seq != 2 {
 		t.Fatalf("after taking a run, the window is %s, want four items taken", show(w))
 	}
-	w.Finish(run[0], Passed)
+	w.Finish(run[0], Accepted)
 	w.Finish(run[1], Accepted)
 	for _, it := range run {
 		w.Return(it)
 	}
-	if show(w) != "PA^.^" || w.Queues()[0].Len() != 2 {
-		t.Errorf("after the call: %s with %d queued, want PA^.^ with 2", show(w), w.Queues()[0].Len())
+	if show(w) != "AA^.^" || w.Queues()[0].Len() != 2 {
+		t.Errorf("after the call: %s with %d queued, want AA^.^ with 2", show(w), w.Queues()[0].Len())
 	}
 }
 
