@@ -4,14 +4,15 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
-// BenchmarkRelay measures a relay with default settings: its rate on a backlog, and its latency and
-// cost under steady traffic. bench/compare builds it against a release too, so this module may use
+// BenchmarkRelay measures a relay with default settings: its rate on a backlog, also after a fault, and its
+// latency and cost under steady traffic. bench/compare builds it against a release too, so this module may use
 // only released names of the outbox.
 func BenchmarkRelay(b *testing.B) {
 	for _, server := range []struct{ name, dsn string }{
@@ -26,6 +27,12 @@ func BenchmarkRelay(b *testing.B) {
 			polling, woken := ours{apart: true}, ours{}
 			b.Run("drain", func(b *testing.B) {
 				report(b, server.dsn, "drain", polling, workload{messages: 50_000}, "messages/s")
+			})
+			b.Run("outage", func(b *testing.B) {
+				report(b, server.dsn, "outage", polling, workload{messages: 20_000}, "messages/s")
+			})
+			b.Run("kill", func(b *testing.B) {
+				report(b, server.dsn, "kill", polling, workload{messages: 2000}, "messages/s")
 			})
 			for _, rate := range []int{50, 500} {
 				w := workload{rate: rate, duration: 3 * time.Second}
@@ -47,7 +54,7 @@ func report(b *testing.B, dsn, name string, o ours, w workload, units ...string)
 	if err != nil {
 		b.Fatal(err)
 	}
-	chosen, err := choose(measures, name)
+	chosen, err := choose(slices.Concat(measures, faults), name)
 	if err != nil {
 		b.Fatal(err)
 	}

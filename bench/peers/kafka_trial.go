@@ -91,8 +91,8 @@ func (t *kafkaTrial) drain(ctx context.Context) ([]float64, error) {
 		return nil, err
 	}
 	// One writer committed the backlog, so each key has an order.
-	if _, n := b.Faults(); n > 0 {
-		return nil, fmt.Errorf("%d messages are out of order", n)
+	if err := checkOrder(b); err != nil {
+		return nil, err
 	}
 	return append([]float64{trial.PerSecond(t.messages, b.Span()), cpu[0] + cpu[1], peak}, cpu...), nil
 }

@@ -111,6 +111,14 @@ func (t *relayTrial) drain(ctx context.Context) ([]float64, error) {
 	return []float64{trial.PerSecond(t.messages, took), float64(duplicates), float64(overtaken)}, err
 }
 
+// checkOrder fails if a message first arrived after a newer one of its key.
+func checkOrder(b *trial.Broker) error {
+	if _, n := b.Faults(); n > 0 {
+		return fmt.Errorf("%d messages are out of order", n)
+	}
+	return nil
+}
+
 func (t *relayTrial) latency(ctx context.Context) ([]float64, error) {
 	if o, ok := t.Relays[0].(ours); !ok || !o.apart { // one instance sends and relays, as within a service
 		t.Producer, t.Wake = t.Relays[0], nil
