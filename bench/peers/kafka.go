@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,24 +32,27 @@ var kafkaContenders = []contender[pipelineOpener]{
 	{"debezium", openDebezium(10 * time.Millisecond), false},
 	{"debezium-1ms", openDebezium(time.Millisecond), true},
 	{"debezium-default", openDebezium(0), false},
-	{"ours", openCommand(""), false},
-	{"ours-10ms", openCommand("--poll-min=10ms"), true},
-	{"ours-tail", openCommand("--tail"), true},
-	{"ours-notify", openCommand("--listen"), true},
+	{"ours", openTuned(), false},
+	{"ours-default", openCommand(), false},
+	{"ours-10ms", openTuned("--poll-min=10ms"), true},
+	{"ours-tail", openTuned("--tail"), true},
+	{"ours-notify", openTuned("--listen"), true},
 }
 
 var kafkaMeasures = []measure[*kafkaTrial]{
 	{name: "drain", run: (*kafkaTrial).drain, ratios: 3, columns: []string{"messages/s", "CPU, µs", "peak, MB", "relay, µs", "database, µs", "broker, µs"}},
 	{name: "steady", run: (*kafkaTrial).steady, ratios: 3, columns: []string{"median, ms", "p99, ms", "CPU, µs", "relay, µs", "database, µs", "broker, µs", "sent/s"}},
+	{name: "outage", run: (*kafkaTrial).outage, columns: outageColumns},
 }
 
 // A site holds the servers and programs that all rounds share, so that they stay warm.
 type site struct {
-	dir     string
-	address string // the broker's
-	broker  *process
-	command string  // the path of our command, once it is built
-	connect *worker // nil until a contender needs it
+	dir        string
+	address    string // the broker's
+	controller string // the address of its controller
+	broker     *process
+	command    string  // the path of our command, once it is built
+	connect    *worker // nil until a contender needs it
 }
 
 // runKafka prints a table for each of the measures with Kafka that the session names.
@@ -57,7 +61,7 @@ func runKafka(ctx context.Context, flags *session) (err error) {
 	if err != nil {
 		return fmt.Errorf("contenders with Kafka: %w", err)
 	}
-	chosen, err := choose(kafkaMeasures, flags.which)
+	chosen, err := choose(kafkaMeasures, cmp.Or(flags.which, "drain,steady"))
 	if err != nil {
 		return err
 	}
@@ -126,10 +130,8 @@ func (s *site) startBroker(ctx context.Context) error {
 		return err
 	}
 	s.address = freeport.Address(port)
-	s.broker, err = launch([]string{"KAFKA_OPTS=-Xms1G -Xmx1G " + kafkaOptions}, kafkaScript, "serve", s.dir+"/kafka",
-		fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s", s.address, freeport.Address(controller)),
-		"controller.quorum.voters=1@"+freeport.Address(controller), "log.segment.delete.delay.ms=0")
-	if err != nil {
+	s.controller = freeport.Address(controller)
+	if err := s.launchBroker(); err != nil {
 		return err
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.address))
@@ -138,6 +140,14 @@ func (s *site) startBroker(ctx context.Context) error {
 	}
 	defer client.Close()
 	return s.broker.until(ctx, client.Ping)
+}
+
+// launchBroker starts the broker's process, with the addresses and data of any earlier one.
+func (s *site) launchBroker() (err error) {
+	s.broker, err = launch([]string{"KAFKA_OPTS=-Xms1G -Xmx1G " + kafkaOptions}, kafkaScript, "serve", s.dir+"/kafka",
+		fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s", s.address, s.controller),
+		"controller.quorum.voters=1@"+s.controller, "log.segment.delete.delay.ms=0")
+	return err
 }
 
 func (s *site) close() error {

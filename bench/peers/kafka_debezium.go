@@ -32,7 +32,8 @@ func openDebezium(poll time.Duration) pipelineOpener {
 			return nil, err
 		}
 		c, name := &connector{t: t}, t.db.schema
-		if c.db, err = t.db.pool(""); err != nil {
+		// The table looks empty, so the producers' DELETE would scan all its dead rows.
+		if c.db, err = t.db.pool("&enable_seqscan=off"); err != nil {
 			return nil, err
 		}
 		if c.config, err = connectorConfig(t.db.dsn, name, poll); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strconv"
 
 	"github.com/jackc/pgx/v5"
@@ -11,15 +12,23 @@ import (
 	"github.com/outbox-suite/outbox"
 )
 
-// A command is `outbox relay` without retention.
+// A command is `outbox relay`.
 type command struct {
 	ours
 	t     *kafkaTrial
-	flag  string // a further flag, if any
+	flags []string
 	relay *process
 }
 
-func openCommand(flag string) pipelineOpener {
+// openTuned returns a command without retention, with the workload's batch and any further flags.
+func openTuned(flags ...string) pipelineOpener {
+	return func(ctx context.Context, t *kafkaTrial) (pipeline, error) {
+		tuned := append([]string{"--retention", "0", "--batch", strconv.Itoa(t.batch)}, flags...)
+		return openCommand(tuned...)(ctx, t)
+	}
+}
+
+func openCommand(flags ...string) pipelineOpener {
 	return func(ctx context.Context, t *kafkaTrial) (pipeline, error) {
 		if t.command == "" {
 			t.command = t.dir + "/outbox"
@@ -33,9 +42,9 @@ func openCommand(flag string) pipelineOpener {
 		if err != nil {
 			return nil, err
 		}
-		c := &command{t: t, flag: flag}
+		c := &command{t: t, flags: flags}
 		c.InTx = true
-		if c.Outbox, err = outbox.New(db, t.db.dialect, outbox.Config{Schema: t.db.schema, Notify: flag == "--listen"}); err != nil {
+		if c.Outbox, err = outbox.New(db, t.db.dialect, outbox.Config{Schema: t.db.schema, Notify: slices.Contains(flags, "--listen")}); err != nil {
 			return nil, err
 		}
 		t.db.dropLater(ctx, "DROP PUBLICATION IF EXISTS "+pgx.Identifier{t.db.schema + ".outbox_tail"}.Sanitize())
@@ -45,13 +54,8 @@ func openCommand(flag string) pipelineOpener {
 
 func (c *command) start(context.Context) (_ *process, err error) {
 	t := c.t
-	args := []string{
-		t.command, "relay", "--schema", t.db.schema, "--retention", "0", "--batch", strconv.Itoa(t.batch),
-		"--publish", "kafka://" + t.address + "/?topic=" + t.topic.name,
-	}
-	if c.flag != "" {
-		args = append(args, c.flag)
-	}
+	args := []string{t.command, "relay", "--schema", t.db.schema, "--publish", "kafka://" + t.address + "/?topic=" + t.topic.name}
+	args = append(args, c.flags...)
 	c.relay, err = launch([]string{"OUTBOX_DSN=" + t.db.dsn}, args...)
 	return c.relay, err
 }

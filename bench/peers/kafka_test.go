@@ -21,6 +21,10 @@ func TestKafka(t *testing.T) {
 	if err := run(t.Context(), append(args, dsn), &out); err != nil || !strings.Contains(out.String(), "ours-notify") {
 		t.Errorf("run returned %v; want no error and two tables:\n%s", err, &out)
 	}
+	args = strings.Fields("-kafka -measures outage -only debezium-default,ours-default -rounds 1 -messages 600 -outage 1s -outage-rate 100 -duration 1s -dsn")
+	if err := run(t.Context(), append(args, dsn), &out); err != nil || !strings.Contains(out.String(), "first record") {
+		t.Errorf("run returned %v; want no error and the outage's table:\n%s", err, &out)
+	}
 	db, err := postgresEngine.open(dsn)
 	if err != nil {
 		t.Fatal(err)

@@ -24,6 +24,8 @@ type workload struct {
 	messages, rate int
 	duration       time.Duration
 	fail           int
+	outageRate     int
+	downtime       time.Duration
 }
 
 // A session holds the flags of a run.
@@ -52,7 +54,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	flags := flag.NewFlagSet("peers", flag.ExitOnError)
 	flags.StringVar(&s.dsn, "dsn", "", "postgres://…, mysql://… or sqlite:DIRECTORY")
 	flags.StringVar(&s.only, "only", "", "contenders, separated by commas (default all)")
-	flags.StringVar(&s.which, "measures", "", "measures, separated by commas (default all but memory)")
+	flags.StringVar(&s.which, "measures", "", "measures, separated by commas (default all but memory and outage)")
 	natsURL := flags.String("nats", "", "measure consumers, on this NATS server and PostgreSQL")
 	kafka := flags.Bool("kafka", false, "measure the command beside Debezium, from PostgreSQL to a Kafka that this starts")
 	flags.IntVar(&s.rounds, "rounds", 5, "rounds of each measure")
@@ -62,12 +64,14 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	flags.IntVar(&s.rate, "rate", 500, "messages per second, for latency")
 	rates := flags.String("rates", "50,500,2000", "messages per second, for steady")
 	flags.IntVar(&s.fail, "fail", 0, "with -nats, one message in this many fails at its first attempt")
-	flags.DurationVar(&s.duration, "duration", 2*time.Second, "length of a round of latency, steady or memory")
+	flags.DurationVar(&s.duration, "duration", 2*time.Second, "length of a round of latency, steady or memory; for outage, how long latency must stay normal")
+	flags.DurationVar(&s.downtime, "outage", time.Minute, "time from Kafka's stop to its restart, for outage")
+	flags.IntVar(&s.outageRate, "outage-rate", 5000, "messages per second, for outage")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if min(s.rounds, s.messages, s.batch, s.rate) <= 0 || s.duration <= 0 {
-		return errors.New("rounds, messages, batch, rate and duration must be above 0")
+	if min(s.rounds, s.messages, s.batch, s.rate, s.outageRate) <= 0 || min(s.duration, s.downtime) <= 0 {
+		return errors.New("rounds, messages, batch, rate, duration, outage and outage-rate must be above 0")
 	}
 	for text := range strings.SplitSeq(*rates, ",") {
 		rate, err := strconv.Atoi(text)

@@ -137,5 +137,18 @@ func (b *Broker) Latency(first int) (median, p99 float64) {
 	return Percentile(ms, 50), Percentile(ms, 99)
 }
 
+// Clock returns t by the broker's clock, which starts at its creation.
+func (b *Broker) Clock(t time.Time) time.Duration { return t.Sub(b.began) }
+
+// Times returns when the first n messages were sent and when they arrived, by [Broker.Clock]. They must
+// all have been sent. An arrival of 0 is still to come.
+func (b *Broker) Times(n int) (sent, arrived []time.Duration) {
+	for i := range b.keys {
+		b.keys[i].Lock()
+		defer b.keys[i].Unlock()
+	}
+	return b.sent[:n], slices.Clone(b.arrived[:n])
+}
+
 // Span returns the time from the first arrival to the last, once all messages have arrived.
 func (b *Broker) Span() time.Duration { return slices.Max(b.arrived) - slices.Min(b.arrived) }
