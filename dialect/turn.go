@@ -29,6 +29,9 @@ type Limit struct {
 	Paused []string
 	// PausedTypes is like Paused, for the rows that have both the topic and the type of an entry.
 	PausedTypes []TopicType
+	// Depth is how many held rows of each key [Turn.Due] should return even if they take the place of later retry
+	// rows. A settle then promotes fewer rows. If an engine ignores Depth, a parked backlog drains more slowly.
+	Depth int
 }
 
 // TopicType selects the messages of one type within one topic.

@@ -416,26 +416,30 @@ FROM ` + bodyList + `
 STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.lane = ? AND p.pos = n.place`
 
 const dueHeadsSQL = `
--- Lists due retries, oldest first.
-SELECT p.pos, p.seq, p.key_hash, p.blocking, LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
+-- Lists due retries, oldest first, and whether their keys have held rows.
+SELECT p.pos, p.seq, p.key_hash,
+    (SELECT 1 FROM {parked} AS h FORCE INDEX ({name:parked_key})
+     WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' LIMIT 1) IS NOT NULL,
+    LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
 FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
 WHERE p.lane = ? AND p.state = 'retry' AND p.available_at <= UTC_TIMESTAMP(6){filter}
 ORDER BY p.available_at, p.pos
 LIMIT ?`
 
 const dueBarrierSQL = `
--- Finds the key's next blocking row, if any.
-SELECT b.seq FROM {parked} AS b FORCE INDEX ({name:parked_blocked})
-WHERE b.blocking = 1 AND b.lane = ? AND b.key_hash = ? AND b.seq > ?
-ORDER BY b.seq LIMIT 1`
+-- Lists the keys' blocking rows. A range of seq would pass the deleted rows of other keys.
+SELECT b.key_hash, b.seq
+FROM ` + keyList + `
+STRAIGHT_JOIN {parked} AS b FORCE INDEX ({name:parked_blocked})
+   ON b.blocking = 1 AND b.lane = ? AND b.key_hash = n.key_hash`
 
 const dueHeldSQL = `
--- Lists the key's first held rows.
-SELECT p.pos, p.seq, p.key_hash, p.blocking, LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
-FROM {parked} AS p FORCE INDEX ({name:parked_key})
-WHERE p.lane = ? AND p.key_hash = ? AND p.state = 'held' AND p.seq < ?
-ORDER BY p.seq
-LIMIT ?`
+-- Lists a key's first held rows. UNION ALL joins one copy for each key.
+(SELECT p.pos, p.seq, p.key_hash, 0, LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
+ FROM {parked} AS p FORCE INDEX ({name:parked_key})
+ WHERE p.lane = ? AND p.key_hash = ? AND p.state = 'held'
+ ORDER BY p.seq
+ LIMIT ?)`
 
 const readParkedSQL = `
 -- Returns rows in list order.
@@ -609,19 +613,23 @@ STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = d.pos
 SET p.state = 'held', p.blocking = 0, p.available_at = NULL`
 
 const promoteSQL = `
--- Makes the first held row the head, unless a blocking row precedes it.
+-- Makes the listed held rows heads, unless a blocking row precedes them.
 UPDATE (
     SELECT DISTINCT h.pos
-    FROM ` + keyList + `
-    STRAIGHT_JOIN {parked} AS h FORCE INDEX (PRIMARY)
-       ON h.pos = (SELECT o.pos FROM {parked} AS o FORCE INDEX ({name:parked_key})
-                   WHERE o.lane = ? AND o.key_hash = n.key_hash AND o.state = 'held' ORDER BY o.lane, o.key_hash, o.seq LIMIT 1)
+    FROM ` + posList + `
+    STRAIGHT_JOIN {parked} AS h FORCE INDEX (PRIMARY) ON h.pos = n.pos
     WHERE COALESCE((SELECT o.seq FROM {parked} AS o FORCE INDEX ({name:parked_blocked})
                     WHERE o.blocking = 1 AND o.lane = h.lane AND o.key_hash = h.key_hash
                     ORDER BY o.lane, o.key_hash, o.seq LIMIT 1) > h.seq, 1) = 1
 ) AS d
 STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = d.pos
 SET p.state = 'retry', p.blocking = 1, p.available_at = UTC_TIMESTAMP(6)`
+
+const firstHeldSQL = `
+-- Finds each key's first held row, or 0. Within an UPDATE, this would lock each deleted row that it passes.
+SELECT COALESCE((SELECT o.pos FROM {parked} AS o FORCE INDEX ({name:parked_key})
+    WHERE o.lane = ? AND o.key_hash = n.key_hash AND o.state = 'held' ORDER BY o.lane, o.key_hash, o.seq LIMIT 1), 0)
+FROM ` + keyList
 
 // countParked counts the parked rows of a state along parked_due_at, lane by lane, up
 // to the limit.
@@ -1190,7 +1198,7 @@ type statements struct {
 	archiveRound, deleteRound                                  string
 	lockRange, archiveRange, deleteRange                       string
 	fail, failParked, hold                                     string
-	deleteReady, deleteOne, demote, promote                    string
+	deleteReady, deleteOne, demote, firstHeld, promote         string
 	stats, lockLane, keepOwner                                 string
 	edit                                                       string
 	requeueWaiting, requeueUnplaced                            string
@@ -1237,7 +1245,7 @@ func render(t dialect.Tables) statements {
 		archiveReady: x(archiveReadySQL), archiveOne: x(archiveOneSQL), archiveParked: x(archiveParkedSQL), fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL),
 		readRound: f(readRoundSQL), fenceRound: f(fenceRoundSQL), renewRound: f(renewRoundSQL), archiveRound: x(archiveRoundSQL), deleteRound: x(deleteRoundSQL),
 		lockRange: x(lockRangeSQL), archiveRange: x(archiveRangeSQL), deleteRange: x(deleteRangeSQL),
-		deleteReady: x(deleteReadySQL), deleteOne: x(deleteOneSQL), demote: x(demoteSQL), promote: x(promoteSQL),
+		deleteReady: x(deleteReadySQL), deleteOne: x(deleteOneSQL), demote: x(demoteSQL), firstHeld: x(firstHeldSQL), promote: x(promoteSQL),
 		stats: x(strings.ReplaceAll(statsSQL, "{each lane}", sqlstore.LaneList(t.Lanes))), lockLane: x(lockLaneSQL), keepOwner: x(keepOwnerSQL),
 		edit:           x(editSQL),
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),

@@ -3,7 +3,6 @@ package mysql
 import (
 	"context"
 	"database/sql"
-	"math"
 	"slices"
 	"strings"
 
@@ -153,7 +152,7 @@ func dueFilter(limit dialect.Limit) *sqlstore.Where {
 	return w
 }
 
-func dueColumns(p *sqlstore.Due) []any { return []any{&p.Place, &p.Seq, &p.Key, &p.Blocking, &p.Size} }
+func dueColumns(p *sqlstore.Due) []any { return []any{&p.Place, &p.Seq, &p.Key, &p.Followed, &p.Size} }
 
 // Due reads heads and their held rows from one snapshot. Otherwise a concurrent discard
 // could promote the next row, and the result would miss it.
@@ -164,8 +163,8 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 		if err != nil || len(heads) == 0 {
 			return err
 		}
-		runs, err := sqlstore.ChooseDue(heads, limit, func(head sqlstore.Due, n int) ([]sqlstore.Due, error) {
-			return s.heldAfter(ctx, tx, lane, head, n)
+		runs, err := sqlstore.ChooseDue(heads, limit, func(heads []sqlstore.Due, each int) ([]sqlstore.Due, error) {
+			return s.heldAfter(ctx, tx, lane, heads, each)
 		})
 		if err != nil {
 			return err
@@ -183,11 +182,30 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 	return rows, err
 }
 
-// heldAfter returns the first held rows of head's key, up to the next blocking row.
-func (s *store) heldAfter(ctx context.Context, tx *sql.Tx, lane int, head sqlstore.Due, limit int) ([]sqlstore.Due, error) {
-	barrier := int64(math.MaxInt64)
-	if _, err := sqlstore.QueryRow(ctx, tx, []any{&barrier}, s.sql.dueBarrier, lane, head.Key, head.Seq); err != nil {
+// heldAfter is a [sqlstore.HeldReader].
+func (s *store) heldAfter(ctx context.Context, tx *sql.Tx, lane int, heads []sqlstore.Due, each int) ([]sqlstore.Due, error) {
+	var keys []int64
+	var args []any
+	headSeq := make(map[int64]int64, len(heads))
+	for _, head := range heads {
+		keys = append(keys, head.Key.V)
+		args = append(args, lane, head.Key.V, each)
+		headSeq[head.Key.V] = head.Seq
+	}
+	union := s.sql.dueHeld + strings.Repeat(" UNION ALL "+s.sql.dueHeld, len(heads)-1)
+	held, err := sqlstore.Query(ctx, tx, dueColumns, union, args...)
+	if err != nil {
 		return nil, err
 	}
-	return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeld, lane, head.Key, barrier, limit)
+	keyAndSeq := func(b *sqlstore.Due) []any { return []any{&b.Key, &b.Seq} }
+	blocking, err := sqlstore.Query(ctx, tx, keyAndSeq, s.sql.dueBarrier, sqlstore.JSON(keys), lane)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range blocking {
+		if b.Seq > headSeq[b.Key.V] {
+			held = slices.DeleteFunc(held, func(h sqlstore.Due) bool { return h.Key == b.Key && h.Seq >= b.Seq })
+		}
+	}
+	return held, nil
 }

@@ -95,6 +95,9 @@ func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settle
 	if err := execReady(ctx, tx, s.sql.deleteOne, s.sql.deleteReady, slices.Concat(t.Published, t.Expired, sqlstore.Refs(t.Failed), t.Hold), lane); err != nil {
 		return err
 	}
+	if !sqlstore.Parks(t) {
+		return s.promoteHeld(ctx, tx, lane, keys)
+	}
 	return s.promote(ctx, tx, lane, keys)
 }
 
@@ -125,7 +128,22 @@ func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64)
 	if err := execList(ctx, tx, s.sql.demote, keys, lane); err != nil {
 		return err
 	}
-	return execList(ctx, tx, s.sql.promote, keys, lane)
+	return s.promoteHeld(ctx, tx, lane, keys)
+}
+
+// promoteHeld is promote for keys that have no head to demote.
+func (s *store) promoteHeld(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
+	for part := range slices.Chunk(keys, maxRows) {
+		first, err := sqlstore.Query(ctx, tx, sqlstore.One[int64], s.sql.firstHeld, lane, sqlstore.JSON(part))
+		if err != nil {
+			return err
+		}
+		first = slices.DeleteFunc(first, func(pos int64) bool { return pos == 0 })
+		if err := execList(ctx, tx, s.sql.promote, first); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // execReady runs the statement one if list has a single ready row. Otherwise it runs the statement many on the rows, in

@@ -279,6 +279,9 @@ ORDER BY r.seq`
 // placeColumns selects what Due needs to choose a parked row.
 const placeColumns = `p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight`
 
+// heldKeys is how many copies of dueHeldSQL one statement has, each for one key.
+const heldKeys = 8
+
 // dueHeadsSQL scans parked_due_at and checks parked_key for a held row of each key.
 const dueHeadsSQL = `
 SELECT c.pos, c.seq, c.key_hash, c.weight, c.followed FROM (
@@ -1095,7 +1098,7 @@ func render(t dialect.Tables) statements {
 		insert: x(insertSQL), schedule: x(scheduleSQL), cancel: x(cancelSQL),
 		dueScheduled: x(dueScheduledSQL), surface: x(surfaceSQL), surfacedTwice: x(surfacedTwiceSQL), deleteParked: x(deleteParkedSQL),
 		chooseReady: x(chooseReadySQL), chooseExcept: f(chooseExceptSQL), ready: f(readySQL),
-		dueHeads: f(dueHeadsSQL), dueHeld: x(dueHeldSQL),
+		dueHeads: f(dueHeadsSQL), dueHeld: x(dueHeldSQL + strings.Repeat("\nUNION ALL"+dueHeldSQL, heldKeys-1)),
 		settle:       x(settleSQL),
 		archiveReady: x(archiveReadySQL), archiveParked: x(archiveParkedSQL), fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL),
 		expireReady: x(expireReadySQL), expireParked: x(expireParkedSQL),

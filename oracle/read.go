@@ -86,7 +86,7 @@ func notIn[T any](format string, values []T) (w sqlstore.Where) {
 	return w
 }
 
-func dueColumns(p *sqlstore.Due) []any { return []any{&p.Place, &p.Seq, &p.Key, &p.Size, &p.Blocking} }
+func dueColumns(p *sqlstore.Due) []any { return []any{&p.Place, &p.Seq, &p.Key, &p.Size, &p.Followed} }
 
 // Due chooses heads and their held rows, then reads them in one statement. It leaves a key
 // for a later call if its head changed meanwhile: after an operator's discard or requeue,
@@ -134,10 +134,28 @@ func (s *store) chooseDue(ctx context.Context, tx *sql.Tx, lane int, limit diale
 	if err != nil {
 		return nil, err
 	}
-	return sqlstore.ChooseDue(heads, limit, func(head sqlstore.Due, n int) ([]sqlstore.Due, error) {
-		if !head.Blocking {
-			return nil, nil
-		}
-		return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeld, lane, head.Key.V, lane, head.Key.V, head.Seq, n)
+	return sqlstore.ChooseDue(heads, limit, func(heads []sqlstore.Due, each int) ([]sqlstore.Due, error) {
+		return s.heldAfter(ctx, tx, lane, heads, each)
 	})
+}
+
+// heldAfter is a [sqlstore.HeldReader]. The unused parts of its last statement ask for no rows.
+func (s *store) heldAfter(ctx context.Context, tx *sql.Tx, lane int, heads []sqlstore.Due, each int) (held []sqlstore.Due, err error) {
+	for part := range slices.Chunk(heads, heldKeys) {
+		var args []any
+		for i := range heldKeys {
+			head := part[min(i, len(part)-1)]
+			rows := each
+			if i >= len(part) {
+				rows = 0
+			}
+			args = append(args, lane, head.Key.V, lane, head.Key.V, head.Seq, rows)
+		}
+		more, err := sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeld, args...)
+		if err != nil {
+			return nil, err
+		}
+		held = append(held, more...)
+	}
+	return held, nil
 }

@@ -234,10 +234,18 @@ const parkedColumns = `
 // dueColumns adds how long the row has been due, and its reason.
 const dueColumns = parkedColumns + `, ` + once + ` - p.available_at, ifnull(p.reason, '')`
 
+const placeColumns = `p.pos, p.seq, p.key_hash, octet_length(p.headers) + ifnull(octet_length(p.payload), 0)`
+
+// readParkedSQL returns rows in the order of the list.
+const readParkedSQL = `
+SELECT` + dueColumns + `
+FROM json_each(?1) AS k CROSS JOIN {parked} AS p WHERE p.pos = k.value`
+
 // dueHeadsSQL reads parked_due in its order. It skips the keys in ?3, the topics in ?4 and the
 // types in ?5.
 const dueHeadsSQL = `
-SELECT` + dueColumns + `
+SELECT ` + placeColumns + `,
+  EXISTS (SELECT 1 FROM {parked} AS h WHERE h.lane = ?1 AND h.key_hash = p.key_hash AND h.state = 'held')
 FROM {parked} AS p
 WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at <= ` + now + `
   AND (p.key_hash IN (SELECT value FROM json_each(?3))) IS NOT TRUE
@@ -246,16 +254,18 @@ WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at <= ` + now + `
 ORDER BY p.available_at, p.pos
 LIMIT ?2`
 
-// dueHeldSQL reads a key's first held rows from parked_key, up to its next row in
+// dueHeldSQL reads the first held rows of each head in ?2 from parked_key, up to the key's next row in
 // parked_blocked.
 const dueHeldSQL = `
-SELECT` + dueColumns + `
-FROM {parked} AS p
-WHERE p.lane = ?1 AND p.key_hash = ?2 AND p.state = 'held'
-  AND p.seq < ifnull((SELECT min(b.seq) FROM {parked} AS b
-                      WHERE b.lane = ?1 AND b.key_hash = ?2 AND b.blocking = 1 AND b.seq > ?3), 9223372036854775807)
-ORDER BY p.seq
-LIMIT ?4`
+SELECT ` + placeColumns + `, 0
+FROM json_each(?2) AS k CROSS JOIN {parked} AS head CROSS JOIN {parked} AS p
+WHERE head.pos = k.value AND p.pos IN (
+  SELECT h.pos FROM {parked} AS h
+  WHERE h.lane = ?1 AND h.key_hash = head.key_hash AND h.state = 'held'
+    AND h.seq < ifnull((SELECT min(b.seq) FROM {parked} AS b
+                        WHERE b.lane = ?1 AND b.key_hash = head.key_hash AND b.blocking = 1 AND b.seq > head.seq), 9223372036854775807)
+  ORDER BY h.seq
+  LIMIT ?3 + 0)`
 
 // packedSQL returns readySQL's result as one row, because the driver's cost is per value.
 // The row holds all fields separated by U+0000, the concatenated ids and payloads, and the
@@ -818,7 +828,7 @@ type statements struct {
 	poll, stampedPoll, pending, claim, extend, release string
 
 	surfaceNeeded, fence, dueScheduled, surface, scheduledIsReady string
-	dueHeads, dueHeld, packed, ready                              string
+	dueHeads, dueHeld, readParked, packed, ready                  string
 	settle, takenReady, takenParked                               string
 	archiveReady, archiveParked, deleteReady, deleteParked        string
 	expireReady, expireParked                                     string
@@ -896,6 +906,7 @@ func newStore(tables dialect.Tables) *store {
 			surface:          render(surfaceSQL),
 			scheduledIsReady: render(scheduledIsReadySQL),
 			dueHeads:         render(dueHeadsSQL),
+			readParked:       render(readParkedSQL),
 			dueHeld:          render(dueHeldSQL),
 			packed:           render(packedSQL),
 			ready:            render(readySQL),

@@ -174,41 +174,27 @@ func readRows(ctx context.Context, q sqlstore.Querier, b *sqlstore.Budget, into 
 
 // Due reads heads and their held rows from one snapshot. Otherwise a concurrent discard
 // could promote the next row, and the result would miss it.
-func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) ([]dialect.Row, error) {
-	var due []dialect.Row
-	err := s.read(ctx, db, func(tx *sql.Tx) error {
-		b := sqlstore.NewBudget(limit)
-		heads, err := readRows(ctx, tx, b, dueScanner(), s.sql.dueHeads,
-			lane, b.Rows, list(limit.Except), sqlstore.JSON(limit.Paused), sqlstore.JSON(limit.PausedTypes))
+func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) (rows []dialect.Row, err error) {
+	columns := func(p *sqlstore.Due) []any { return []any{&p.Place, &p.Seq, &p.Key, &p.Size, &p.Followed} }
+	err = s.read(ctx, db, func(tx *sql.Tx) error {
+		heads, err := sqlstore.Query(ctx, tx, columns, s.sql.dueHeads,
+			lane, limit.Rows, list(limit.Except), sqlstore.JSON(limit.Paused), sqlstore.JSON(limit.PausedTypes))
+		if err != nil || len(heads) == 0 {
+			return err
+		}
+		runs, err := sqlstore.ChooseDue(heads, limit, func(heads []sqlstore.Due, each int) ([]sqlstore.Due, error) {
+			return sqlstore.Query(ctx, tx, columns, s.sql.dueHeld, lane, placesOf(heads), each)
+		})
 		if err != nil {
 			return err
 		}
-		runs, keys := sqlstore.Runs(heads, func(r dialect.Row) (sql.Null[int64], int64) { return r.KeyHash, r.Seq })
-		for _, run := range runs {
-			due = append(due, run...)
-			head := run[len(run)-1]
-			if !head.KeyHash.Valid {
-				continue
-			}
-			// Each key gets an equal share of the row limit. Any unused part goes to the later keys.
-			share := max(1, b.Rows/keys)
-			keys--
-			if !b.Left() {
-				continue
-			}
-			held, err := readRows(ctx, tx, b, dueScanner(), s.sql.dueHeld, lane, head.KeyHash, head.Seq, share)
-			if err != nil {
-				return err
-			}
-			due = append(due, held...)
-		}
-		return nil
+		rows, err = readRows(ctx, tx, sqlstore.NewBudget(limit), dueScanner(), s.sql.readParked, placesOf(runs...))
+		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	return due, nil
+	return rows, err
 }
+
+func placesOf(runs ...[]sqlstore.Due) string { return list(sqlstore.Places(sqlstore.DueRefs(runs))) }
 
 // scanner scans ready or parked rows into one reused row. Append to into for more columns.
 type scanner struct {

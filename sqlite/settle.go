@@ -275,6 +275,9 @@ func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, outcome dialect.
 			return err
 		}
 	}
+	if len(keys) > 0 && !sqlstore.Parks(outcome) {
+		return sqlstore.Exec(ctx, tx, s.sql.promote, lane, keys.list())
+	}
 	return s.promote(ctx, tx, lane, keys)
 }
 
@@ -312,6 +315,8 @@ func (p places) without(rows []dialect.Ref) string {
 // keys holds the key hashes of inserted, updated or deleted parked rows.
 type keys map[int64]struct{}
 
+func (k *keys) list() string { return list(slices.Sorted(maps.Keys(*k))) }
+
 // of runs a statement that returns the key hash of each changed row. It adds the hashes to
 // k and returns the number of rows.
 func (k *keys) of(ctx context.Context, tx *sql.Tx, statement string, args ...any) (int, error) {
@@ -335,7 +340,7 @@ func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys keys) er
 	if len(keys) == 0 {
 		return nil
 	}
-	hashes := list(slices.Sorted(maps.Keys(keys)))
+	hashes := keys.list()
 	if _, err := tx.ExecContext(ctx, s.sql.demote, lane, hashes); err != nil {
 		return err
 	}

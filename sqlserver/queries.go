@@ -102,6 +102,7 @@ func dirty(index string) string {
 const (
 	refList     = `OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i')`
 	keyList     = `OPENJSON(@p1) WITH (key_hash bigint '$.k')`
+	headList    = `OPENJSON(@p1) WITH (key_hash bigint '$.k', head bigint '$.h')`
 	pausedList  = `OPENJSON(@p1) WITH (topic varchar(max) '$.t', type varchar(max) '$.y')`
 	swapList    = `OPENJSON(@p1) WITH (name varchar(256) '$.name', old_number bigint '$.old', number bigint '$.number', value varchar(max) '$.value')`
 	failureList = `OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i', attempts int '$.a',
@@ -351,18 +352,23 @@ ORDER BY n.nth`
 
 // The statements of Due run under the lane row's lock.
 
-const placeColumns = `p.pos, p.id, p.seq, p.key_hash, p.blocking, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0)`
+const placeColumns = `p.pos, p.id, p.seq, p.key_hash, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0) AS weight`
+
+// headColumns adds whether the key has a held row, by parked_key.
+var headColumns = placeColumns + `,
+    COALESCE((SELECT TOP (1) 1 FROM {parked} AS h ` + seek("parked_key") + `
+        WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' ORDER BY h.seq), 0)`
 
 var dueHeadsSQL = `
 -- Scans parked_due_at.
-SELECT TOP (@p2) ` + placeColumns + `
+SELECT TOP (@p2) ` + headColumns + `
 FROM {parked} AS p ` + seek("parked_due_at") + `
 WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at <= ` + now + `
 ORDER BY p.available_at, p.pos`
 
 var dueUnpausedSQL = `
 -- Like dueHeads, without the listed topics and types. An entry without a type matches any.
-SELECT TOP (@p3) ` + placeColumns + `
+SELECT TOP (@p3) ` + headColumns + `
 FROM {parked} AS p ` + seek("parked_due_at") + `
 WHERE p.lane = @p2 AND p.state = 'retry' AND p.available_at <= ` + now + `
   AND NOT EXISTS (SELECT 1 FROM ` + pausedList + ` AS n
@@ -370,19 +376,17 @@ WHERE p.lane = @p2 AND p.state = 'retry' AND p.available_at <= ` + now + `
       AND (n.type IS NULL OR (p.type = ` + hexBytes(`n.type`) + ` AND DATALENGTH(p.type) = DATALENGTH(` + hexBytes(`n.type`) + `))))
 ORDER BY p.available_at, p.pos`
 
-var dueBarrierSQL = `
--- Finds the key's next blocking row, if any, in parked_blocked.
-SELECT TOP (1) p.seq
-FROM {parked} AS p ` + seek("parked_blocked") + `
-WHERE p.blocking = 1 AND p.lane = @p1 AND p.key_hash = @p2 AND p.seq > @p3
-ORDER BY p.seq`
-
 var dueHeldSQL = `
--- Finds a key's first held rows in parked_key.
-SELECT TOP (@p4) ` + placeColumns + `
-FROM {parked} AS p ` + seek("parked_key") + `
-WHERE p.lane = @p1 AND p.key_hash = @p2 AND p.state = 'held' AND p.seq < @p3
-ORDER BY p.seq`
+-- Finds each key's next blocking row in parked_blocked, and the first held rows before that in parked_key.
+SELECT h.pos, h.id, h.seq, h.key_hash, h.weight, 0
+FROM ` + headList + ` AS n
+OUTER APPLY (
+    SELECT TOP (1) p.seq FROM {parked} AS p ` + seek("parked_blocked") + `
+    WHERE p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash AND p.seq > n.head ORDER BY p.seq) AS b
+CROSS APPLY (
+    SELECT TOP (@p3) ` + placeColumns + ` FROM {parked} AS p ` + seek("parked_key") + `
+    WHERE p.lane = @p2 AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h
+WHERE b.seq IS NULL OR h.seq < b.seq`
 
 // parkedColumns selects a parked row.
 var parkedColumns = `COALESCE(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.[key], p.key_hash, p.type, p.content_type,
@@ -492,7 +496,7 @@ var demoteSQL = `
 -- Holds each blocking retry that is not the first row of its key.
 UPDATE p
 SET state = 'held', blocking = 0, available_at = NULL
-FROM OPENJSON(@p1) WITH (key_hash bigint '$.k', head bigint '$.h') AS n
+FROM ` + headList + ` AS n
 INNER LOOP JOIN {parked} AS p ` + seek("parked_blocked") + `
    ON p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash AND p.seq > n.head
 WHERE p.state = 'retry'`
@@ -1162,7 +1166,7 @@ type statements struct {
 	dueScheduled, surface, surfacedTwice, deleteParked string
 	boundReady, chooseReady, chooseExcept              string
 	blocked, ready                                     string
-	dueHeads, dueUnpaused, dueBarrier, dueHeld         string
+	dueHeads, dueUnpaused, dueHeld                     string
 	readParked                                         string
 	settle, keysOfReady, keysOfParked                  string
 	archiveReady, archiveParked                        string
@@ -1213,7 +1217,7 @@ func render(t dialect.Tables) statements {
 		dueScheduled: x(dueScheduledSQL), surface: x(surfaceSQL), surfacedTwice: x(surfacedTwiceSQL), deleteParked: x(deleteParkedSQL),
 		boundReady: x(boundReadySQL), chooseReady: x(chooseReadySQL), chooseExcept: x(chooseExceptSQL),
 		blocked: x(blockedSQL), ready: x(readySQL),
-		dueHeads: x(dueHeadsSQL), dueUnpaused: x(dueUnpausedSQL), dueBarrier: x(dueBarrierSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
+		dueHeads: x(dueHeadsSQL), dueUnpaused: x(dueUnpausedSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
 		settle: x(settleSQL), keysOfReady: x(keysOfReadySQL), keysOfParked: x(keysOfParkedSQL),
 		archiveReady: x(archiveReadySQL), archiveParked: x(archiveParkedSQL),
 		expireReady: x(expireReadySQL), expireParked: x(expireParkedSQL),

@@ -3,7 +3,6 @@ package sqlserver
 import (
 	"context"
 	"database/sql"
-	"math"
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -91,7 +90,7 @@ func (s *store) blocked(ctx context.Context, tx *sql.Tx, lane int, choices []cho
 }
 
 func dueColumns(p *sqlstore.Due) []any {
-	return []any{&p.Place, sqlstore.ID(&p.ID), &p.Seq, &p.Key, &p.Blocking, &p.Size}
+	return []any{&p.Place, sqlstore.ID(&p.ID), &p.Seq, &p.Key, &p.Size, &p.Followed}
 }
 
 // Due reads heads and their held rows under the lane row's lock. Otherwise a concurrent
@@ -110,8 +109,8 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 		if err != nil || len(heads) == 0 {
 			return err
 		}
-		runs, err := sqlstore.ChooseDue(heads, limit, func(head sqlstore.Due, n int) ([]sqlstore.Due, error) {
-			return s.heldAfter(ctx, tx, lane, head, n)
+		runs, err := sqlstore.ChooseDue(heads, limit, func(heads []sqlstore.Due, each int) ([]sqlstore.Due, error) {
+			return s.heldAfter(ctx, tx, lane, heads, each)
 		})
 		if err != nil {
 			return err
@@ -124,13 +123,13 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 	return rows, err
 }
 
-// heldAfter returns the first held rows of head's key, up to the next blocking row.
-func (s *store) heldAfter(ctx context.Context, tx *sql.Tx, lane int, head sqlstore.Due, limit int) ([]sqlstore.Due, error) {
-	barrier := int64(math.MaxInt64)
-	if _, err := query1(ctx, tx, []any{&barrier}, s.sql.dueBarrier, number(lane), head.Key.V, head.Seq); err != nil {
-		return nil, err
+// heldAfter is a [sqlstore.HeldReader].
+func (s *store) heldAfter(ctx context.Context, tx *sql.Tx, lane int, heads []sqlstore.Due, each int) ([]sqlstore.Due, error) {
+	list := make([]headEntry, len(heads))
+	for i, head := range heads {
+		list[i] = headEntry{keyEntry{head.Key.V}, head.Seq}
 	}
-	return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeld, number(lane), head.Key.V, barrier, int64(limit))
+	return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeld, asJSON(list), number(lane), int64(each))
 }
 
 // lockToRead locks the lane's row before messages are read. It refuses a secondary replica, which ignores the lock and

@@ -92,6 +92,12 @@ func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Sett
 	return keys, nil
 }
 
+// headEntry is an entry of headList.
+type headEntry struct {
+	keyEntry
+	Head int64 `json:"h"`
+}
+
 // promote makes the first row of each key its head. The caller holds the lane row's lock.
 func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
 	if len(keys) == 0 {
@@ -108,10 +114,6 @@ func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64)
 	}, s.sql.firstRows, keyEntries(slices.Compact(keys)), number(lane))
 	if err != nil {
 		return err
-	}
-	type headEntry struct {
-		keyEntry
-		Head int64 `json:"h"`
 	}
 	var demote []headEntry
 	var promote []dialect.Ref

@@ -44,67 +44,97 @@ type Due struct {
 	Seq  int64
 	Key  sql.Null[int64]
 	Size int64
-	// Blocking tells the engine that held rows may follow. ChooseDue ignores it.
-	Blocking bool
+	// Followed reports whether a head's key has held rows.
+	Followed bool
 }
 
+// A HeldReader returns the first held rows of the heads' keys, at most each per key, in any order. It stops at a key's next blocking row.
+type HeldReader func(heads []Due, each int) ([]Due, error)
+
+// maxHeads is the most heads that a [HeldReader] gets at a time.
+const maxHeads = 128
+
 // ChooseDue returns the runs of parked rows that fit limit. A run is a row without a key, or a key's heads (its due
-// rows) followed by its held rows. The function held reads at most n rows that follow head.
-func ChooseDue(heads []Due, limit dialect.Limit, held func(head Due, n int) ([]Due, error)) ([][]Due, error) {
+// rows) followed by its held rows. Held rows share what the heads leave of the limit, or else reach limit.Depth.
+func ChooseDue(heads []Due, limit dialect.Limit, read HeldReader) ([][]Due, error) {
+	runs := byKey(heads)
+	var followed []Due // the last head of each key whose held rows are not read yet
+	for _, run := range runs {
+		if last := run[len(run)-1]; last.Followed {
+			followed = append(followed, last)
+		}
+	}
 	b := NewBudget(limit)
-	rest := limit.Rows - len(heads)
-	runs, keys := Runs(heads, func(d Due) (sql.Null[int64], int64) { return d.Key, d.Seq })
+	spare := limit.Rows - len(heads)
+	held := make(map[int64][]Due)
+	usual := limit.Depth + 1 // the length of a run, to estimate how many more will fit
 	for i, run := range runs {
 		if !b.Left() {
 			return runs[:i], nil
 		}
-		if head := run[len(run)-1]; head.Key.Valid && rest > 0 {
-			// Each key gets an even share. Any unused part goes to the later keys.
-			more, err := held(head, max(1, rest/keys))
+		key := run[0].Key
+		isUnread := len(followed) > 0 && followed[0].Key == key
+		if isUnread && max(spare, limit.Depth) > 0 {
+			each := max(1, limit.Depth, spare/len(followed))
+			n := min(len(followed), maxHeads, (b.Rows-1)/usual+1)
+			if limit.Depth == 0 {
+				n = min(n, spare)
+			}
+			rows, err := read(followed[:n], each)
 			if err != nil {
 				return nil, err
 			}
-			run = append(run, more...)
-			rest -= len(more)
-			keys--
+			slices.SortFunc(rows, bySeq)
+			for _, row := range rows {
+				held[row.Key.V] = append(held[row.Key.V], row)
+			}
+			followed = followed[n:]
+			spare -= len(rows)
+			usual = len(rows)/n + 1
 		}
-		n := 0
-		for ; n < len(run) && b.Left(); n++ {
-			b.Spend(run[n].Size)
+		if key.Valid {
+			run = append(run, held[key.V]...)
 		}
-		runs[i] = run[:n]
+		runs[i] = b.take(run)
 	}
 	return runs, nil
 }
 
-// Runs groups heads by key, sorts each group by seq, and counts the keys. A head without
+// take spends the budget on the first rows of a run, and returns those.
+func (b *Budget) take(run []Due) []Due {
+	for n := range run {
+		if !b.Left() {
+			return run[:n]
+		}
+		b.Spend(run[n].Size)
+	}
+	return run
+}
+
+// byKey groups heads by key, and sorts each group by seq. A head without
 // a key is a run of its own. A key has several heads only if one is dead, or if an
 // operator requeued a message while a newer one was in flight.
-func Runs[T any](heads []T, order func(T) (key sql.Null[int64], seq int64)) (runs [][]T, keys int) {
-	byKey := make(map[int64]int)
+func byKey(heads []Due) (runs [][]Due) {
+	index := make(map[int64]int, len(heads))
 	for _, head := range heads {
-		key, _ := order(head)
-		if !key.Valid {
-			runs = append(runs, []T{head})
+		i, seen := index[head.Key.V]
+		if seen && head.Key.Valid {
+			runs[i] = append(runs[i], head)
 			continue
 		}
-		i, ok := byKey[key.V]
-		if !ok {
-			i = len(runs)
-			byKey[key.V] = i
-			runs = append(runs, nil)
+		if head.Key.Valid {
+			index[head.Key.V] = len(runs)
 		}
-		runs[i] = append(runs[i], head)
+		runs = append(runs, []Due{head})
 	}
 	for _, run := range runs {
-		slices.SortFunc(run, func(a, b T) int {
-			_, x := order(a)
-			_, y := order(b)
-			return cmp.Compare(x, y)
-		})
+		slices.SortFunc(run, bySeq)
 	}
-	return runs, len(byKey)
+	return runs
 }
+
+// bySeq orders rows by seq.
+func bySeq(a, b Due) int { return cmp.Compare(a.Seq, b.Seq) }
 
 // DueRefs returns the rows of all runs, in order.
 func DueRefs(runs [][]Due) (refs []dialect.Ref) {

@@ -40,3 +40,6 @@ func OnlyPublished(s dialect.Settlement) []dialect.Ref {
 	}
 	return ByPlace(s.Published)
 }
+
+// Parks reports whether a settlement adds a parked row or makes one a head. Only then can a key's head need demoting.
+func Parks(t dialect.Settlement) bool { return len(t.Failed)+len(t.FailedParked)+len(t.Hold) > 0 }

@@ -95,7 +95,7 @@ func (m *Store) Due(ctx context.Context, _ dialect.DB, lane int, limit dialect.L
 		}
 		slices.SortStableFunc(heads, func(a, b *Row) int { return a.Due.Compare(b.Due) })
 		_, held := m.keys(lane)
-		each := max(0, limit.Rows-len(heads)) / len(heads) // held rows share the part of the limit that the heads leave
+		each := max(limit.Depth, (limit.Rows-len(heads))/len(heads)) // held rows share the part of the limit that the heads leave
 		for _, head := range heads {
 			run := []*Row{head}
 			if rows := held[head.KeyHash.V]; head.KeyHash.Valid {
