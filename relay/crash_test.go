@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/outbox-suite/outbox/internal/lastreason"
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
@@ -30,6 +31,9 @@ func live(t *testing.T, m *memory, o *outbox.Outbox, b *broker, cfg relay.Config
 	}
 	killed := make(chan struct{}, 1)
 	b.answer = func(_ context.Context, msg relay.Message) error {
+		if b.ordered && msg.Type != "killer" && !dead.Load() {
+			return nil // a call has hundreds of messages
+		}
 		if time.Sleep(5 * time.Millisecond); msg.Type == "killer" && !dead.Swap(true) {
 			killed <- struct{}{}
 		}
@@ -41,9 +45,13 @@ func live(t *testing.T, m *memory, o *outbox.Outbox, b *broker, cfg relay.Config
 		}
 		return nil
 	}
+	var p relay.Publisher = serial{b}
+	if b.ordered {
+		p = b
+	}
 	cfg.Grace = time.Millisecond
 	for end := time.After(time.Hour); ; crashes++ {
-		stop := run(t, o, serial{b}, cfg)
+		stop := run(t, o, p, cfg)
 		select {
 		case <-end:
 			stop()
@@ -242,6 +250,49 @@ func TestWatchedMessagesBlameNoCrash(t *testing.T) {
 			defer run(t, o, b, relay.Config{})()
 			time.Sleep(time.Minute)
 			m.wantState(t, "done", ids...)
+		})
+	}
+}
+
+func TestCallsShareTheirMarks(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.Lanes[0] = engine.Lane{Owner: "crashed", Epoch: 7}
+		ids := m.enqueue(t, o, keyed("a", 500)...)
+		transactions := 0
+		m.Fail = func(op string) error {
+			if strings.HasPrefix(op, "settle") {
+				transactions++
+			}
+			return nil
+		}
+		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
+			if _, row := m.State(msg.ID); row.Reason != lastreason.BegunText {
+				t.Errorf("a call began while its message had the reason %q", row.Reason)
+			}
+			time.Sleep(300 * time.Millisecond)
+			return nil
+		}}
+		drain(t, o, serial{b}, relay.Config{})
+		m.wantState(t, "done", ids...)
+		if transactions > 30 {
+			t.Errorf("500 calls after a crash took %d transactions, want at most 30", transactions)
+		}
+	})
+}
+
+func TestKillerInABatchIsFoundByHalves(t *testing.T) {
+	for _, before := range []int{0, 123, 250, 399} {
+		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			others := m.enqueue(t, o, typed("before", before)...)
+			killer := m.enqueue(t, o, typed("killer", 1)...)
+			others = append(others, m.enqueue(t, o, typed("after", 399-before)...)...)
+			b, e := &broker{ordered: true}, &events{}
+			crashes := live(t, m, o, b, relay.Config{MaxAttempts: 1, Observer: e})
+			m.wantState(t, dialect.Dead, killer...)
+			m.wantState(t, "done", others...)
+			if alone := count[relay.Suspected](e); alone > 32 || crashes > 1+2+5 {
+				t.Errorf("behind %d messages: %d suspects went alone in %d crashes, want at most 32 in 8", before, alone, crashes)
+			}
 		})
 	}
 }

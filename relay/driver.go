@@ -92,6 +92,7 @@ func (d *driver) step() {
 		d.ending = true
 	}
 	d.endPauses()
+	d.followRecovery()
 	for _, h := range d.holds {
 		d.followFullPause(h)
 		d.keepLease(h)

@@ -24,6 +24,7 @@ func (d *driver) readDue(h *hold, reserved window.Load) {
 	h.unshelver.beginRead()
 	f := d.newFetch(h, &h.reader.due, floors.Mark{})
 	limit := f.prepareLimit()
+	limit.Depth = r.depth
 	d.skipHidden(f, &limit)
 
 	var moved int
@@ -55,6 +56,29 @@ func (d *driver) readDue(h *hold, reserved window.Load) {
 			h.reader.moreScheduled()
 		}
 	})
+}
+
+// maxDepth is the most held messages of a key that may take the place of other keys in a read.
+const maxDepth = 63
+
+// adaptDepth sets the depth of due reads after a settle. Many messages of few keys cost the database least, since a settle
+// promotes one row per key. But a broker may take a key's messages one by one. So reads go deeper only while
+// publishing is quicker than settling, and most messages are accepted.
+func (d *driver) adaptDepth(items []*window.Item, settleBegan time.Time) {
+	r := d.relay
+	if !items[0].Parked() {
+		return
+	}
+	publishing := settleBegan.Sub(items[0].Read)
+	settling := d.now.Sub(settleBegan)
+	switch {
+	case 2*accepted(items) < len(items):
+		r.depth = 0
+	case publishing < settling:
+		r.depth = min(4*r.depth+3, maxDepth)
+	case publishing > 2*settling:
+		r.depth /= 4
+	}
 }
 
 // delayNextDue delays a lane's next read of due messages, if the last one found nothing or had to skip classes.

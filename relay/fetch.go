@@ -190,6 +190,9 @@ func (d *driver) finishRead(f *fetch, err error) int {
 			h.reader.readThrough(items[len(items)-1].Row.Seq, f.mark)
 		}
 	}
+	if !slices.ContainsFunc(items, func(it window.Item) bool { return !it.Row.Blocked }) {
+		h.reader.allBlocked(d.now)
+	}
 	h.window.Add(items)
 	h.reader.gotRows(d.now)
 	h.lane.failures = 0

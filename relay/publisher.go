@@ -97,8 +97,10 @@ type Destinations interface {
 }
 
 // Prober is an optional interface of a [Publisher]. Probe contacts the broker without publishing
-// anything. A relay calls it once when it starts, concurrently with its first publishes, and reports
+// anything. A relay calls it when it starts, concurrently with its first publishes, and reports
 // the result as a [Probed] event. An error does not stop the relay.
+//
+// During an outage, [Relay.Run] calls it about once per Config.BreakerMin for as long as it fails. Its next success ends the breakers' delays.
 type Prober interface {
 	Probe(ctx context.Context) (Broker, error)
 }

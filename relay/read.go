@@ -119,8 +119,7 @@ func (d *driver) startSingle(h *hold, share window.Load) bool {
 	}
 	reserved := d.relay.fitting(room.AtMost(free))
 
-	// Due and ready messages take turns.
-	due := d.wantsDue(h) && (!h.lane.dueLast || !d.wantsReady(h))
+	due := d.dueGoesNext(h)
 	h.lane.dueLast = due
 	if due {
 		d.readDue(h, reserved)
@@ -128,6 +127,21 @@ func (d *driver) startSingle(h *hold, share window.Load) bool {
 		d.readReady(h, reserved)
 	}
 	return true
+}
+
+// dueGoesNext reports whether a lane's next read is for due messages, and not for ready ones.
+func (d *driver) dueGoesNext(h *hold) bool {
+	switch {
+	case !d.wantsDue(h):
+		return false
+	case !d.wantsReady(h):
+		return true
+	case d.relay.depth > 0 && d.now.Sub(h.reader.blockedAt) < maxShortWait:
+		// The ready messages would only be parked behind the due ones, which are draining quickly.
+		return true
+	default: // they take turns
+		return !h.lane.dueLast
+	}
 }
 
 // freeBudget returns the part of the budget that no window or read uses. The budget is one

@@ -21,10 +21,11 @@ type reader struct {
 	urgent    bool // the last read was for a backlog or for due messages, so its settle does not wait
 	skipped   bool // ready rows may have stayed in the table because their keys were in the window
 
-	reserved window.Load // the part of the relay's budget that the read under way may fill
-	lastRows time.Time   // when rows last arrived
-	readyAt  time.Time   // the earliest time for the next read of ready messages
-	passAt   time.Time   // when a lane with a backlog may next try to read past its slow calls
+	reserved  window.Load // the part of the relay's budget that the read under way may fill
+	lastRows  time.Time   // when rows last arrived
+	blockedAt time.Time   // when a read last found only ready messages whose keys were blocked
+	readyAt   time.Time   // the earliest time for the next read of ready messages
+	passAt    time.Time   // when a lane with a backlog may next try to read past its slow calls
 
 	// lastSeq is the highest seq of the read that used mark. The floor may rise to it once the window is empty.
 	lastSeq int64
@@ -195,6 +196,9 @@ func (r *reader) gotRows(now time.Time) {
 	r.lastRows = now
 	r.delayPassing(now)
 }
+
+// allBlocked records that a read has found only messages whose keys are blocked.
+func (r *reader) allBlocked(now time.Time) { r.blockedAt = now }
 
 // delayPassing gives the lane's calls time to end before it tries to read past them.
 func (r *reader) delayPassing(now time.Time) { r.passAt = now.Add(callWait) }

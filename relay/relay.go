@@ -75,6 +75,8 @@ type Relay struct {
 	confirmation confirmation
 	peers        peers
 	notes        notes
+	brokerWatch  brokerWatch
+	depth        int // for [dialect.Limit.Depth]
 }
 
 // New returns a relay. It checks cfg and does no I/O.
@@ -103,6 +105,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 		publisher: p, cfg: cfg, observe: cfg.Observer.Observe, created: time.Now(),
 		wakeUps: wakeUps{signal: make(chan struct{}, 1)}, lanes: make([]lane, lanes), floors: floors.New(lanes),
 	}
+	r.brokerWatch.check = make(chan time.Time, 1)
 	r.dice = r.newDice("driver")
 	r.sweeper, _ = dialect.As[dialect.Sweeper](r.store)
 	r.roster, r.peers.none = dialect.As[dialect.Roster](r.store)
@@ -114,15 +117,15 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	r.serial, _ = As[Serial](p)
 	r.classifier, _ = As[Classifier](p)
 	r.consumer = consumerIn(p)
-	_, names := As[Destinations](p)
+	destinations, names := As[Destinations](p)
 	_, handles := As[consumerPublisher](p)
 	r.named = names || handles || cfg.Destination != ""
 	calls := r.setLimits()
 	destination := func(string) string { return "" }
 	r.gates = gate.New(func(string) string { return cfg.Destination })
-	if p, ok := As[Destinations](p); ok {
-		destination = p.Destination
-		r.gates = gate.New(p.Destination)
+	if names {
+		destination = destinations.Destination
+		r.gates = gate.New(destination)
 	}
 	r.classes = class.New(class.Config{Calls: calls, Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Destination: destination, Report: r.reportBreaker})
 	return r, nil

@@ -159,6 +159,7 @@ func (d *driver) finishSettle(h *hold, items []*window.Item, s *settler) {
 		}
 	}
 	d.clearSuspect(items)
+	d.adaptDepth(items, s.began)
 	h.window.Settled()
 	h.prune()
 	h.reader.keysFreed()

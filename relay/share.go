@@ -15,7 +15,7 @@ import (
 //
 // A free lane with messages waits for a claim while:
 //
-//   - every worker has a lane with a backlog, or the whole outbox is paused (claimOffers);
+//   - every worker has a lane with a backlog, the whole outbox is paused, or the broker is unreachable (claimOffers);
 //   - it backs off, or all of the relay's calls hang (mayClaim); or
 //   - another relay would serve it better (leavesToOthers).
 
@@ -46,10 +46,10 @@ func (d *driver) claimOffers() {
 			workers++
 		}
 	}
-	paused := d.relay.controls.allPaused.Load()
+	stopped := d.relay.controls.allPaused.Load() || d.cutOff()
 	left := d.polls.offers[:0]
 	for _, c := range d.polls.offers {
-		if workers >= d.cfg.Workers || paused || !d.mayClaim(&d.relay.lanes[c.Lane]) {
+		if workers >= d.cfg.Workers || stopped || !d.mayClaim(&d.relay.lanes[c.Lane]) {
 			left = append(left, c)
 			continue
 		}
@@ -98,12 +98,18 @@ func (d *driver) handOver() {
 	}
 }
 
-// shouldClose reports whether a lane has had its turn, and has no read or call to wait for.
+// shouldClose reports whether the broker is unreachable, or a lane has had its turn and has no read or call to wait for.
 func (d *driver) shouldClose(h *hold) bool {
-	if h.closed() || h.reader.running() || len(h.calls) > 0 {
+	switch {
+	case h.closed():
 		return false
+	case d.cutOff():
+		return true
+	case h.reader.running(), len(h.calls) > 0:
+		return false
+	default:
+		return d.turnOver(h) && !d.finishesBatch(h)
 	}
-	return d.turnOver(h) && !d.finishesBatch(h)
 }
 
 // timeBacklog begins a turn when a lane falls behind, and ends it when the lane catches up.

@@ -16,7 +16,7 @@ import (
 // upkeep runs the background jobs until ctx ends.
 func (r *Relay) upkeep(ctx context.Context) {
 	var jobs sync.WaitGroup
-	for _, job := range []func(context.Context){r.probeBroker, r.listen, r.announce, r.recheck, r.purge} {
+	for _, job := range []func(context.Context){r.probeBroker, r.watchBroker, r.listen, r.announce, r.recheck, r.purge} {
 		jobs.Go(func() { job(ctx) })
 	}
 	jobs.Wait()
@@ -30,6 +30,13 @@ func (r *Relay) probeBroker(ctx context.Context) {
 	}
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.cfg.PublishTimeout)
 	defer cancel()
+	if e, ok := receive(ctx, startProbe(call, p)); ok {
+		r.observe(e)
+	}
+}
+
+// startProbe calls Probe in the background.
+func startProbe(ctx context.Context, p Prober) <-chan Probed {
 	done := make(chan Probed, 1)
 	go func() {
 		defer func() {
@@ -37,12 +44,10 @@ func (r *Relay) probeBroker(ctx context.Context) {
 				done <- Probed{Err: &PanicError{Value: v, Stack: debug.Stack()}}
 			}
 		}()
-		found, err := p.Probe(call)
+		found, err := p.Probe(ctx)
 		done <- Probed{Broker: found, Err: usable(err)}
 	}()
-	if e, ok := receive(ctx, done); ok {
-		r.observe(e)
-	}
+	return done
 }
 
 // listen wakes the relay by the engine's signals, and tries again when the

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -17,7 +18,7 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	p.mu.Unlock()
 	defer p.release(c)
 	if err := c.await(ctx); err != nil {
-		return relay.Broker{}, fmt.Errorf("%s: %w", name, err)
+		return relay.Broker{}, passthrough.Unreachable(p, fmt.Errorf("%s: %w", name, err))
 	}
 	product := cmp.Or(strings.TrimSpace(c.property("product")+" "+c.property("version")), "an AMQP 1.0 broker")
 	if p.tokens != nil {

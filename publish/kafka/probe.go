@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -23,7 +24,7 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	defer cancel()
 	context.AfterFunc(ctx, k.Close) // closing also ends a login that hangs
 	if err := greet(ctx, k); err != nil {
-		return relay.Broker{}, fmt.Errorf("kafka publisher: %w", err)
+		return relay.Broker{}, passthrough.Unreachable(p, fmt.Errorf("kafka publisher: %w", err))
 	}
 	cluster, err := brokersRequest().RequestWith(ctx, k)
 	if err == nil && len(cluster.Brokers) == 0 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -15,7 +16,7 @@ import (
 // inspects Config.Stream, or else the streams that match Config.ProbeSubject.
 func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	if !p.conn.IsConnected() {
-		return relay.Broker{}, p.disconnected()
+		return relay.Broker{}, passthrough.Unreachable(p, p.disconnected())
 	}
 	found := relay.Broker{Summary: fmt.Sprintf("NATS %s at %s", p.conn.ConnectedServerVersion(), p.conn.ConnectedAddr())}
 	if version := p.conn.ConnectedServerVersion(); outdated(version) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -12,7 +13,7 @@ import (
 func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	conn, err := p.connected(ctx)
 	if err != nil {
-		return relay.Broker{}, err
+		return relay.Broker{}, passthrough.Unreachable(p, err)
 	}
 	server := conn.amqp.Properties
 	return relay.Broker{Summary: fmt.Sprintf("%v %v at %s, virtual host %s",

@@ -3,13 +3,16 @@ package redis
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -35,6 +38,9 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 		err = p.cluster.ForEachMaster(ctx, inspect)
 	} else {
 		err = inspect(ctx, p.client)
+		if errors.As(err, new(*net.OpError)) {
+			err = passthrough.Unreachable(p, err)
+		}
 	}
 	if err != nil {
 		return relay.Broker{}, fmt.Errorf("redis publisher: %w", err)

@@ -18,7 +18,9 @@ type Class struct {
 	used, accepted, answered time.Time
 
 	trips          int       // how often the breaker has tripped in a row, or 0 if it is closed
+	delays         int       // like trips, but since the broker was last unreachable
 	since, probeAt time.Time // when the outage began, and when its last delay ends
+	recovered      time.Time // when the class last came back after it was down
 	sweep          time.Time // retries that were due by this time are tried in spite of the breaker
 	asked          time.Time // the end of the delay that the broker asked for
 	reported       bool      // its breaker was last reported as open
@@ -47,6 +49,9 @@ func (c *Class) Failing(now time.Time) bool {
 
 // BreakerOpen reports whether the class's circuit breaker keeps its retries back.
 func (c *Class) BreakerOpen(now time.Time) bool { return c.trips > 0 || c.Asked(now) > 0 }
+
+// isDown reports whether a probe has failed too, so that the outage is more than one message's.
+func (c *Class) isDown() bool { return c.trips > 1 }
 
 // Asked returns the rest of the delay that the broker asked for. Nothing is tried during it.
 func (c *Class) Asked(now time.Time) time.Duration {
@@ -87,6 +92,11 @@ func (c *Class) Answered(now time.Time) {
 	d := c.destination
 	c.answered = now
 	d.answered = now
+	c.set.silentUntil = time.Time{}
+	if c.isDown() {
+		c.recovered = now
+		c.set.recoveries++
+	}
 	c.closeBreaker()
 	if !d.reported {
 		return
@@ -97,6 +107,7 @@ func (c *Class) Answered(now time.Time) {
 
 func (c *Class) closeBreaker() {
 	c.trips = 0
+	c.delays = 0
 	if c.reported {
 		c.reported = false
 		c.set.cfg.Report(Change{Topic: c.topic, Class: c.Name})
@@ -143,9 +154,18 @@ func (f *Flow) RecordOutage(now time.Time, o Outage) time.Duration {
 		c.trip(now, o)
 	}
 	if c.working(now) { // successes keep closing the breaker, so only its own delay slows the message
-		return max(c.Asked(now), cfg.Dice.Delay(1, max(o.Age, cfg.Least), cfg.Most))
+		return max(c.Asked(now), cfg.Dice.Delay(1, max(c.failedAlone(now, o.Age), cfg.Least), cfg.Most))
 	}
 	return c.Asked(now)
+}
+
+// failedAlone returns for how much of a message's age its class was not down. If the
+// rest counted, the message would stay parked long after an outage.
+func (c *Class) failedAlone(now time.Time, age time.Duration) time.Duration {
+	if c.isDown() {
+		return 0
+	}
+	return min(age, now.Sub(c.recovered))
 }
 
 // trip opens the breaker, or keeps it open for longer.
@@ -153,11 +173,18 @@ func (c *Class) trip(now time.Time, o Outage) {
 	cfg := &c.set.cfg
 	d := c.destination
 	c.trips++
-	wait := cfg.Dice.Delay(c.trips, cfg.Least, cfg.Most)
+	c.delays++
+	wait := cfg.Dice.Delay(c.delays, cfg.Least, cfg.Most)
 	c.probeAt = now.Add(wait)
 	c.Cause = o.Err
+	if !o.Local && c.probeAt.After(c.set.delayedUntil) {
+		c.set.delayedUntil = c.probeAt
+	}
 	change := Change{Wait: max(wait, c.Asked(now)), Err: o.Err}
 	silent := !d.answered.After(c.since) && !d.answered.After(o.Began)
+	if !o.Local && silent && c.isDown() {
+		c.set.silentUntil = c.set.delayedUntil
+	}
 	if !o.Local && (o.Asked > 0 || silent) {
 		change.Destination = d.name
 		d.reported = true

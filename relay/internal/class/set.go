@@ -51,12 +51,14 @@ type key struct {
 
 // Set is the classes that a relay has met.
 type Set struct {
-	cfg              Config
-	classes          map[key]*Class
-	destinations     map[string]*destination
-	accepted, pruned time.Time
-	calls, hanging   int           // the calls under way: all, and those that are likely to hang
-	clock            time.Duration // Flow.spent of the last flow that got a call
+	cfg                       Config
+	classes                   map[key]*Class
+	destinations              map[string]*destination
+	accepted, pruned          time.Time
+	recoveries                int
+	delayedUntil, silentUntil time.Time
+	calls, hanging            int           // the calls under way: all, and those that are likely to hang
+	clock                     time.Duration // Flow.spent of the last flow that got a call
 }
 
 // destination is a broker that serves several classes.
@@ -106,6 +108,25 @@ func (s *Set) Busy() bool { return 4*s.calls >= 3*s.cfg.Calls }
 
 // Working reports whether a message of any class was accepted within the longest delay.
 func (s *Set) Working(now time.Time) bool { return now.Sub(s.accepted) < s.cfg.Most }
+
+// Recoveries counts how often a class has come back after it was down.
+func (s *Set) Recoveries() int { return s.recoveries }
+
+// DelayedUntil returns the end of the last delay that an unavailable destination has caused.
+func (s *Set) DelayedUntil() time.Time { return s.delayedUntil }
+
+// SilentUntil is like DelayedUntil, if a probe has failed too and no message has had an answer since the outage began.
+func (s *Set) SilentUntil() time.Time { return s.silentUntil }
+
+// Reconnected lets each open breaker probe at once, and begins its delays anew. A delay that the broker asked for stays.
+func (s *Set) Reconnected(now time.Time) {
+	s.delayedUntil = time.Time{}
+	s.silentUntil = time.Time{}
+	for _, c := range s.classes {
+		c.probeAt = now
+		c.delays = 0
+	}
+}
 
 // prune forgets unused classes, to bound memory. A class with retries behind an open breaker is used after every delay.
 func (s *Set) prune(now time.Time) {

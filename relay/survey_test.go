@@ -1,0 +1,37 @@
+package relay_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+func TestPausesCostAnIdleRelayNothing(t *testing.T) {
+	for _, gaps := range []bool{false, true} {
+		withControls(t, 4, func(t *testing.T, c *controlled) {
+			for i := range 100 {
+				topic := fmt.Sprint("tenant", i)
+				c.must(c.op.Pause(t.Context(), outbox.Scope{Topic: topic}, 0))
+				c.fill(topic, 1, 0)
+			}
+			c.must(c.op.Pause(t.Context(), outbox.Scope{Topic: "tenant50"}, 3*time.Minute))
+			b := &broker{}
+			defer run(t, c.o, b, relay.Config{})()
+			time.Sleep(time.Second)
+			for i := 1; gaps && i < 100; i += 2 {
+				c.resume(outbox.Scope{Topic: fmt.Sprint("tenant", i)})
+			}
+			time.Sleep(9 * time.Second)
+			c.count()
+			time.Sleep(20 * time.Second)
+			if ops := c.count(); ops["shelves"] > 2*ops["poll"]+2 {
+				t.Errorf("gaps %v: %d polls took %d queries for shelves, want at most two each", gaps, ops["poll"], ops["shelves"])
+			}
+			time.Sleep(150*time.Second + aPoll)
+			b.wantAll(t, "tenant50", 1)
+		})
+	}
+}
