@@ -15,6 +15,8 @@ import (
 // session returns one session of db and a function that releases it. The session is nil if db cannot provide one.
 func session(ctx context.Context, db dialect.DB) (c *sql.Conn, back func(), err error) {
 	switch db := db.(type) {
+	case *sql.DB:
+		return borrow(ctx, db)
 	case *sql.Conn:
 		return db, func() {}, nil
 	case interface {
@@ -46,6 +48,9 @@ func discard(c *sql.Conn) { _ = c.Raw(func(any) error { return driver.ErrBadConn
 // If only the second step fails, the level would apply to the session's next statement, so readDirty closes the
 // session.
 func readDirty(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
+	if _, ok := db.(*sql.DB); ok {
+		return readAt(ctx, db, sql.LevelReadUncommitted, do) // Begin closes it
+	}
 	c, back, err := session(ctx, db)
 	if err != nil {
 		return err

@@ -28,7 +28,11 @@ type sessionLimit struct {
 	least, margin time.Duration
 }
 
-var sessionLimits = []sessionLimit{{"innodb_lock_wait_timeout", 10 * time.Second, 0}, {"wait_timeout", 30 * time.Second, margin}}
+var sessionLimits = []sessionLimit{
+	{"innodb_lock_wait_timeout", 10 * time.Second, 0},
+	{"lock_wait_timeout", readTimeout - margin, 0}, // for the sessions of a process that has died
+	{"wait_timeout", 30 * time.Second, margin},
+}
 
 // seconds returns the value for a handler with the given timeout.
 func (l sessionLimit) seconds(timeout time.Duration) string {

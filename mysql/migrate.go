@@ -166,7 +166,9 @@ func (s *store) prepare(ctx context.Context, tx *sql.Tx, found standing, work di
 func (s *store) alter(ctx context.Context, db dialect.DB, seconds int, wait time.Duration, do func(tx *sql.Tx) error) (err error) {
 	// The lock belongs to a session, and the transaction holds on to one. The transaction ignores cancellation, so that
 	// the lock is released before the session returns to the pool.
-	tx, err := db.BeginTx(context.WithoutCancel(ctx), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	//
+	// A rebuild of a table may outlast the read timeout, and must still finish. The lock admits only one at a time.
+	tx, err := db.BeginTx(spare(context.WithoutCancel(ctx)), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
 	if err != nil {
 		return err
 	}

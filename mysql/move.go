@@ -73,7 +73,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 // session never returns to the pool with the bypass variable set.
 func passFence(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
 	lasting := context.WithoutCancel(ctx)
-	_, err := sqlstore.InTx(lasting, db, sqlstore.ContextError, func(tx *sql.Tx) (bool, error) {
+	_, err := transact(lasting, db, func(tx *sql.Tx) (bool, error) {
 		err := sqlstore.Exec(ctx, tx, "SET @outbox_move = 1")
 		if err == nil {
 			err = do(tx)

@@ -30,10 +30,13 @@ const poolSize = 20
 //
 // The pool holds at most 20 connections; [sql.DB.SetMaxOpenConns] raises that. Options
 // that the DSN omits get values that suit a relay: timeouts for connecting, writing and
-// reading, a lock wait shorter than those, the server's max_allowed_packet, and
+// reading, lock waits shorter than those, the server's max_allowed_packet, and
 // interpolateParams. A wait_timeout of 30 seconds frees the locks of a client that the
 // network has cut off. Set a longer one if your transactions pause for longer. For a
 // consumer's handler, these defaults grow to fit its timeout.
+//
+// If a context ends or a read times out during a statement, the pool ends that session on the server, over one further
+// connection. So raise readTimeout and lock_wait_timeout for statements that take long.
 //
 // If the server has reached a limit on connections, calls wait for those that are open. After
 // five seconds the pool tries to open more, and from then on may keep all its connections idle.
@@ -82,7 +85,9 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 	if err != nil {
 		return nil, err
 	}
-	db := pool.Open(fitting{connector, ours}, isFull)
+	k := &killer{connector: connector, turn: make(chan struct{}, 1)}
+	db := pool.Open(killing{fitting{connector, ours}, k}, isFull)
+	k.db = db
 	db.SetMaxOpenConns(poolSize)
 	db.SetMaxIdleConns(poolSize)
 	db.SetConnMaxIdleTime(20 * time.Second) // before the server ends them

@@ -185,7 +185,7 @@ func (s *store) identity(st standing) string {
 
 // SetID implements [optional.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
-	_, err := sqlstore.InTx(ctx, db, sqlstore.ContextError, func(tx *sql.Tx) (bool, error) {
+	_, err := transact(ctx, db, func(tx *sql.Tx) (bool, error) {
 		return true, sqlstore.Exec(ctx, tx, s.sql.setID, id[:])
 	})
 	return err

@@ -3,11 +3,46 @@ package mysql
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
+	"errors"
 	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
+
+var _ dialect.Beginner = engine{}
+
+// beginTries is how many broken connections Begin tries, as package sql does.
+const beginTries = 3
+
+// Begin implements [dialect.Beginner]. If a pool's transaction can be neither committed nor rolled back, its session is
+// ended on the server.
+func (engine) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*sql.Tx, driver.Tx, error) {
+	pool, ok := db.(*sql.DB)
+	if !ok {
+		tx, err := db.BeginTx(ctx, opts)
+		return tx, tx, err
+	}
+	for try := 1; ; try++ {
+		conn, back, err := borrow(ctx, pool)
+		if err != nil {
+			return nil, nil, err
+		}
+		t := &transaction{ctx: ctx, conn: conn, back: back}
+		err = t.begin(opts)
+		if err == nil {
+			return t.tx, t, nil
+		}
+		back()
+		if ctx.Err() != nil {
+			return nil, nil, ctx.Err()
+		}
+		if try == beginTries || !errors.Is(err, driver.ErrBadConn) {
+			return nil, nil, err
+		}
+	}
+}
 
 // read runs do on one snapshot, whatever the session's default. The transaction is not
 // declared READ ONLY, because proxies route those to replicas, which may show deleted rows.
@@ -22,12 +57,12 @@ func readCommitted(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error
 
 // readAt is like [read], at the given isolation level.
 func readAt(ctx context.Context, db dialect.DB, level sql.IsolationLevel, do func(tx *sql.Tx) error) error {
-	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: level})
+	tx, end, err := engine{}.Begin(ctx, db, &sql.TxOptions{Isolation: level})
 	if err != nil {
 		return err
 	}
 	err = do(tx)
-	undone := tx.Rollback()
+	undone := end.Rollback()
 	if err == nil {
 		err = undone
 	}
@@ -37,7 +72,13 @@ func readAt(ctx context.Context, db dialect.DB, level sql.IsolationLevel, do fun
 // inTx runs do in a READ COMMITTED transaction, whatever the session's default, and
 // commits it if do returns true.
 func inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
-	return sqlstore.InTx(ctx, db, explain, do)
+	ok, err := transact(ctx, db, do)
+	return ok, explain(ctx, err)
+}
+
+// transact is like [inTx], but adds no remedy to errors.
+func transact(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
+	return sqlstore.Transact(ctx, engine{}, db, &sql.TxOptions{Isolation: sql.LevelReadCommitted}, do)
 }
 
 // write runs do in a transaction and commits it.

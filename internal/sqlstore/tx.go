@@ -10,17 +10,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// InTx runs do in a READ COMMITTED transaction, whatever the session's default, and
-// commits if do returns true. Once the transaction has begun, errors pass through explain.
-func InTx(ctx context.Context, db dialect.DB, explain func(context.Context, error) error, do func(*sql.Tx) (bool, error)) (bool, error) {
-	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
-	if err != nil {
-		return false, err
-	}
-	ok, err := finish(tx, tx, do)
-	return ok, explain(ctx, err)
-}
-
 // Transact runs do in a transaction that d begins, and commits if do returns true.
 func Transact(ctx context.Context, d dialect.Beginner, db dialect.DB, opts *sql.TxOptions, do func(*sql.Tx) (bool, error)) (bool, error) {
 	tx, end, err := d.Begin(ctx, db, opts)

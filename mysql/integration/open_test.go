@@ -42,7 +42,7 @@ func TestOpenForms(t *testing.T) {
 func TestOpenSettings(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		f := unmigrated(t, server.DSN)
-		for option, preset := range map[string]int{"innodb_lock_wait_timeout": 10, "wait_timeout": 30} {
+		for option, preset := range map[string]int{"innodb_lock_wait_timeout": 10, "lock_wait_timeout": 25, "wait_timeout": 30} {
 			for dsn, want := range map[string]int{f.DSN: preset, with(f.DSN, option, "33"): 33} {
 				var seconds int
 				f.OK(f.Open(dsn).QueryRowContext(f.Context(), `SELECT @@`+option).Scan(&seconds))

@@ -1,0 +1,53 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
+)
+
+// unreachable counts the attempts to connect.
+type unreachable struct {
+	driver.Connector
+	dials atomic.Int64
+}
+
+func (u *unreachable) Connect(context.Context) (driver.Conn, error) {
+	u.dials.Add(1)
+	return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+}
+
+// brokenConn is a connection that the driver has given up.
+type brokenConn struct{ driverConn }
+
+func (brokenConn) BeginTx(context.Context, driver.TxOptions) (driver.Tx, error) { return nil, nil }
+func (brokenConn) IsValid() bool                                                { return false }
+func (brokenConn) Close() error                                                 { return nil }
+
+func TestKillsWhileTheServerIsDown(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		dials := func(ctx context.Context) int64 {
+			server := new(unreachable)
+			db := sql.OpenDB(server)
+			defer db.Close()
+			conn := &tagged{driverConn: brokenConn{}, killer: &killer{db: db}, tag: "tag"}
+			_, _ = conn.BeginTx(ctx, driver.TxOptions{})
+			_ = conn.Close()
+			time.Sleep(time.Hour)
+			return server.dials.Load()
+		}
+		if n := dials(t.Context()); n < 2 || n > 40 {
+			t.Errorf("an abandoned session causes %d attempts, want a few", n)
+		}
+		if n := dials(spare(t.Context())); n != 0 {
+			t.Errorf("a spared session causes %d attempts, want none", n)
+		}
+	})
+}
