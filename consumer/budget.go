@@ -118,7 +118,7 @@ func (b *budget) enqueue(w *waiter) {
 	b.admit()
 }
 
-// poll admits the handlers for which the pool has room by now, and warns of a long wait.
+// poll admits the handlers that now fit in the pool, and warns of a long wait.
 func (b *budget) poll(ctx context.Context, waited time.Duration, log *slog.Logger) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

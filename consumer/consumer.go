@@ -55,6 +55,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -263,6 +264,9 @@ func (c *Consumer) relayConfig(ctx context.Context) relay.Config {
 	calls := min(wanted, fit)
 	if calls < wanted && !c.outbox.Dialect().Capabilities().SingleWriter {
 		c.notes.log.InfoContext(ctx, "the pool limits how many handlers of all its consumers run at a time: enlarge it for more", "handlers", calls, "connections", u.Size)
+	}
+	if fit == math.MaxInt {
+		c.notes.log.InfoContext(ctx, "the pool has no known limit, so handlers may take all its connections: call SetMaxOpenConns", "handlers", calls)
 	}
 	if r.Workers == 0 {
 		r.Workers = workersFor(calls)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/outbox-suite/outbox"
@@ -12,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/internal/trail"
@@ -43,6 +45,9 @@ func (t *transaction) run(ctx context.Context) error {
 		Begin: t.begin, Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept,
 	}
 	handled, err := job.Do(ctx)
+	if !t.ran && err != nil && job.Dialect.Classify(err) == dialect.ReadOnly {
+		pool.Renew(ctx, job.Store, c.outbox.DB())
+	}
 	switch {
 	case handled:
 		return nil
@@ -65,6 +70,9 @@ func (t *transaction) run(ctx context.Context) error {
 func (t *transaction) begin(ctx context.Context) (dialect.Tx, error) {
 	c := t.consumer
 	tx, own, err := t.handler.begin(ctx, c.outbox.DB(), c.cfg.TxOptions)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, fmt.Errorf("no connection of the pool was ready in time: %w", err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -16,12 +16,15 @@ import (
 )
 
 // connector is pgx's connector with clearer errors.
-type connector struct{ driver.Connector }
+type connector struct {
+	driver.Connector
+	cleanups *cleanups
+}
 
 // newConnector returns a connector that gets the password for each connection from source, if source is not nil.
 func newConnector(config *pgx.ConnConfig, source login.Source) connector {
 	if source == nil {
-		return connector{stdlib.GetConnector(*config, pingIdle()...)}
+		return connector{stdlib.GetConnector(*config, pingIdle()...), new(cleanups)}
 	}
 	renew := func(ctx context.Context, c *pgconn.Config) (err error) {
 		c.Password, err = source.Within(ctx, c.ConnectTimeout)
@@ -35,7 +38,7 @@ func newConnector(config *pgx.ConnConfig, source login.Source) connector {
 		return conn, renew(ctx, c)
 	}
 	before := stdlib.OptionBeforeConnect(func(ctx context.Context, c *pgx.ConnConfig) error { return renew(ctx, &c.Config) })
-	return connector{stdlib.GetConnector(*config, append(pingIdle(), before)...)}
+	return connector{stdlib.GetConnector(*config, append(pingIdle(), before)...), new(cleanups)}
 }
 
 // Connect implements [driver.Connector].
@@ -44,7 +47,16 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, connectError{err}
 	}
+	if own, ok := conn.(*stdlib.Conn); ok {
+		c.cleanups.add(own.Conn().PgConn())
+	}
 	return conn, nil
+}
+
+// Close implements [io.Closer]. Package sql calls it after it has closed the idle connections.
+func (c connector) Close() error {
+	c.cleanups.wait()
+	return nil
 }
 
 // connectError shortens pgx's list of connection attempts to one line. By default pgx tries each address with TLS and

@@ -1,28 +1,127 @@
 package postgres
 
 import (
+	"context"
 	"database/sql"
+	"database/sql/driver"
 	"reflect"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/outbox-suite/outbox/internal/optional"
 )
 
+// A sql.DB may borrow its connections from a pgxpool, its lender. It then reports no limit and no idle connections, and
+// a connection that it closes only returns to the lender.
+
 var _ optional.Borrower = (*store)(nil)
 
-// Lender implements [optional.Borrower] for a result of stdlib.OpenDBFromPool, which reports no limit
-// of its own. Neither package sql nor pgx reveals the pool behind it, so Lender reads two private fields that never change.
-func (*store) Lender(db *sql.DB) (optional.Usage, bool) {
-	connector := reflect.ValueOf(db).Elem().FieldByName("connector")
-	if connector.Kind() != reflect.Interface || connector.Elem().Kind() != reflect.Struct {
+// Lender implements [optional.Borrower].
+func (s *store) Lender(db *sql.DB) (optional.Usage, bool) {
+	lender := s.lenderOf(db)
+	if lender == nil {
 		return optional.Usage{}, false
 	}
-	field := connector.Elem().FieldByName("pool")
-	if !field.IsValid() || field.Type() != reflect.TypeFor[*pgxpool.Pool]() || field.IsNil() {
-		return optional.Usage{}, false
-	}
-	lender := (*pgxpool.Pool)(field.UnsafePointer())
 	stat := lender.Stat()
 	return optional.Usage{ID: lender, InUse: int(stat.AcquiredConns() + stat.ConstructingConns()), Size: int(stat.MaxConns())}, true
+}
+
+// A loan records the lender that was found for db, or nil.
+type loan struct {
+	db     *sql.DB
+	lender *pgxpool.Pool
+}
+
+// lenderOf returns db's lender, or nil if it knows of none.
+func (s *store) lenderOf(db *sql.DB) *pgxpool.Pool {
+	if s.lender != nil {
+		return s.lender
+	}
+	found := s.loan.Load()
+	if found == nil || found.db != db {
+		found = &loan{db, findLender(db)}
+		s.loan.Store(found)
+	}
+	return found.lender
+}
+
+// findLender follows db's connector through its wrappers. Neither package sql nor pgx reveals a lender, so it reads
+// private fields. It gives up at a wrapper that may choose among several.
+func findLender(db *sql.DB) *pgxpool.Pool {
+	const steps = 32 // in case the wrappers form a loop
+	v := reflect.ValueOf(db)
+	for range steps {
+		switch v.Kind() {
+		case reflect.Pointer, reflect.Interface:
+			if v.Type() == lenderType {
+				return (*pgxpool.Pool)(v.UnsafePointer())
+			}
+			v = v.Elem()
+		case reflect.Struct:
+			v = onlySource(v)
+		default:
+			return nil
+		}
+	}
+	return nil
+}
+
+var lenderType = reflect.TypeFor[*pgxpool.Pool]()
+
+// onlySource returns the field of a struct that is a connector or a lender, or the zero Value unless there is just one.
+func onlySource(v reflect.Value) reflect.Value {
+	var sources []reflect.Value
+	for field, value := range v.Fields() {
+		if field.Type == lenderType || field.Type.Implements(reflect.TypeFor[driver.Connector]()) {
+			sources = append(sources, value)
+		}
+	}
+	if len(sources) != 1 {
+		return reflect.Value{}
+	}
+	return sources[0]
+}
+
+// RenewLender implements [optional.Borrower].
+func (s *store) RenewLender(ctx context.Context, db *sql.DB) {
+	if lender := s.lenderOf(db); lender != nil {
+		lender.Reset()
+		return
+	}
+	if db.Stats().Idle > 0 {
+		return // it keeps its own connections
+	}
+	// There may be a lender that a wrapper hides.
+	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
+	defer cancel()
+	for more := true; more; {
+		more = dropReadOnly(ctx, db)
+	}
+}
+
+// renewTimeout bounds the search for read-only sessions.
+const renewTimeout = time.Second
+
+// readOnlySQL reports whether the session only reads, and whether it is older than renewTimeout.
+const readOnlySQL = `
+SELECT current_setting('transaction_read_only') = 'on', coalesce(backend_start < now() - interval '1 second', false)
+FROM pg_catalog.pg_stat_activity WHERE pid = pg_backend_pid()`
+
+// dropReadOnly closes db's next session if that only reads, and reports whether to look for more. If even a new session
+// only reads, replacing others would not help.
+func dropReadOnly(ctx context.Context, db *sql.DB) (more bool) {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = conn.Close() }()
+	var readOnly, old bool
+	if _, err := query1(ctx, conn, []any{&readOnly, &old}, toPrimary(readOnlySQL)); err != nil || !readOnly {
+		return false
+	}
+	// A pgxpool closes a connection that returns in a transaction. That works through any wrapper.
+	_ = run(ctx, conn, "BEGIN")
+	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
+	return old
 }

@@ -18,14 +18,21 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"github.com/outbox-suite/outbox/dialect"
 )
 
 // engine implements [dialect.Dialect].
-type engine struct{}
+type engine struct{ lender *pgxpool.Pool }
 
 // New returns the PostgreSQL dialect. It is safe for concurrent use.
 func New() dialect.Dialect { return engine{} }
+
+// NewWithPool is like [New], for a sql.DB that takes its connections from pool, through any wrappers. Consumers keep
+// within the pool's size, and the pool is reset if a failover leaves its connections read-only. New does the same only if
+// it can find the pool. Use the dialect with no other sql.DB. If pool is nil, it is the same as New.
+func NewWithPool(pool *pgxpool.Pool) dialect.Dialect { return engine{pool} }
 
 // Name returns "postgres".
 func (engine) Name() string { return "postgres" }
@@ -45,11 +52,11 @@ const (
 
 // Bind renders all statements for tables. It refuses names that PostgreSQL would truncate
 // or cannot store.
-func (engine) Bind(tables dialect.Tables) (dialect.Store, error) {
+func (e engine) Bind(tables dialect.Tables) (dialect.Store, error) {
 	if err := tables.Validate(longestName, longestSuffix); err != nil {
 		return nil, err
 	}
-	return &store{tables: tables, sql: render(tables), channel: channel(tables)}, nil
+	return &store{tables: tables, sql: render(tables), channel: channel(tables), lender: e.lender}, nil
 }
 
 func quote(name string) string {

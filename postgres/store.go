@@ -7,6 +7,8 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
@@ -17,6 +19,9 @@ type store struct {
 	tables  dialect.Tables
 	sql     statements
 	channel string
+	// lender is the pool that NewWithPool was given. Without one, loan caches the last search.
+	lender *pgxpool.Pool
+	loan   atomic.Pointer[loan]
 	// strict reports whether sessions default to a level above READ COMMITTED.
 	strict atomic.Bool
 	// direct reports whether Inspect has found that no table name resolves to another outbox.

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -89,6 +90,19 @@ func (engine) Watch(ctx context.Context, session *sql.Conn) (dialect.Watch, erro
 		err = run(ctx, session, watchSettingsSQL, false)
 	}
 	return w, err
+}
+
+// Close implements [io.Closer]. It ends the session, which a pgxpool would otherwise lend again with the watch's settings.
+func (w *watch) Close() error {
+	return w.looks.Session.Raw(func(driverConn any) error {
+		c, err := native(driverConn)
+		if err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		return c.Close(ctx)
+	})
 }
 
 func renderWatch(outboxes []dialect.Tables) string {

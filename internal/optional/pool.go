@@ -1,6 +1,9 @@
 package optional
 
-import "database/sql"
+import (
+	"context"
+	"database/sql"
+)
 
 // Usage describes a pool at one moment.
 type Usage struct {
@@ -17,4 +20,6 @@ func (u Usage) Has(n int) bool { return u.Size == 0 || u.InUse+n <= u.Size }
 type Borrower interface {
 	// Lender describes the pool that db borrows from, and reports whether there is one.
 	Lender(db *sql.DB) (Usage, bool)
+	// RenewLender makes that pool replace the connections that a failover has left read-only.
+	RenewLender(ctx context.Context, db *sql.DB)
 }

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"io"
 	"sync/atomic"
 	"time"
 
@@ -50,6 +51,14 @@ func (p *pool) Connect(ctx context.Context) (driver.Conn, error) {
 		err = fmt.Errorf("%w: raise the limit, or leave some free with `outbox relay --connections`", err)
 	}
 	return conn, err
+}
+
+// Close implements [io.Closer].
+func (p *pool) Close() error {
+	if c, ok := p.Connector.(io.Closer); ok {
+		return c.Close()
+	}
+	return nil
 }
 
 func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
@@ -122,15 +131,3 @@ type again struct{ error }
 func (e again) Unwrap() error { return e.error }
 
 func (again) Is(target error) bool { return target == driver.ErrBadConn }
-
-// CloseIdle closes the idle connections of any pool. After a failover, they may lead to a server that only reads.
-func CloseIdle(ctx context.Context, db *sql.DB) {
-	for range db.Stats().Idle {
-		conn, err := db.Conn(ctx)
-		if err != nil {
-			return
-		}
-		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
-		_ = conn.Close()
-	}
-}
