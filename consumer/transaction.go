@@ -70,7 +70,8 @@ func (t *transaction) run(ctx context.Context) error {
 func (t *transaction) begin(ctx context.Context) (dialect.Tx, error) {
 	c := t.consumer
 	tx, own, err := t.handler.begin(ctx, c.outbox.DB(), c.cfg.TxOptions)
-	if errors.Is(err, context.DeadlineExceeded) {
+	// With a single writer, the wait is usually for the lock.
+	if errors.Is(err, context.DeadlineExceeded) && !c.outbox.Dialect().Capabilities().SingleWriter {
 		return nil, fmt.Errorf("no connection of the pool was ready in time: %w", err)
 	}
 	if err != nil {

@@ -93,7 +93,7 @@ func (f *fixture) abandon(user, condition string, call func(context.Context) err
 
 // lockTables blocks all use of the messages until its result is closed.
 func (f *fixture) lockTables() io.Closer {
-	db := f.Single()
+	db := f.openDB(f.plainConnector(f.DSN)) // without timeouts for an idle session
 	f.ExecIn(db, `LOCK TABLES {ready} WRITE, {lane} WRITE, {inbox} WRITE`)
 	return db
 }
