@@ -51,7 +51,7 @@ func (r *Receiver) storeError(ctx context.Context, op string, err error) error {
 		return err
 	}
 	if r.outbox.Dialect().Classify(err) == dialect.ReadOnly {
-		pool.CloseIdle(ctx, r.outbox.DB())
+		pool.Renew(ctx, r.outbox.Store(), r.outbox.DB())
 	}
 	return r.wrap(op, err)
 }

@@ -274,6 +274,6 @@ func (r *Relay) suspectFailover(ctx context.Context, err error) {
 		r.failover.Store(true)
 	}
 	if kind == dialect.ReadOnly {
-		pool.CloseIdle(ctx, r.db) // we cannot tell which connection it was
+		pool.Renew(ctx, r.store, r.db) // we cannot tell which connection it was
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"io"
 	"slices"
 	"time"
 
@@ -193,6 +194,9 @@ func (w *sweeper) connect(ctx context.Context) (err error) {
 }
 
 func (w *sweeper) hangUp() {
+	if watch, ok := w.watch.(io.Closer); ok {
+		_ = watch.Close()
+	}
 	if w.session != nil {
 		discard(w.session)
 	}

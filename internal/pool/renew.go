@@ -14,11 +14,11 @@ func Renew(ctx context.Context, s dialect.Store, db *sql.DB) {
 	if b, ok := dialect.As[optional.Borrower](s); ok {
 		b.RenewLender(ctx, db)
 	}
-	CloseIdle(ctx, db)
+	closeIdle(ctx, db)
 }
 
-// CloseIdle closes the idle connections that db itself keeps.
-func CloseIdle(ctx context.Context, db *sql.DB) {
+// closeIdle closes the idle connections that db itself keeps.
+func closeIdle(ctx context.Context, db *sql.DB) {
 	for range db.Stats().Idle {
 		conn, err := db.Conn(ctx)
 		if err != nil {
