@@ -508,18 +508,19 @@ FROM JSON_TABLE(?, '$[*]' COLUMNS (place BIGINT PATH '$[0]', wanted INT PATH '$[
 STRAIGHT_JOIN `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY) ON p.lane = ? AND p.pos = n.place
 
 -- dueBarrier --
--- Finds the key's next blocking row, if any.
-SELECT b.seq FROM `Odd "x"`.`order_parked` AS b FORCE INDEX (`order_parked_blocked`)
-WHERE b.blocking = 1 AND b.lane = ? AND b.key_hash = ? AND b.seq > ?
-ORDER BY b.seq LIMIT 1
+-- Lists the keys' blocking rows. A range of seq would pass the deleted rows of other keys.
+SELECT b.key_hash, b.seq
+FROM JSON_TABLE(?, '$[*]' COLUMNS (key_hash BIGINT PATH '$')) AS n
+STRAIGHT_JOIN `Odd "x"`.`order_parked` AS b FORCE INDEX (`order_parked_blocked`)
+   ON b.blocking = 1 AND b.lane = ? AND b.key_hash = n.key_hash
 
 -- dueHeld --
--- Lists the key's first held rows.
-SELECT p.pos, p.seq, p.key_hash, p.blocking, LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
-FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_key`)
-WHERE p.lane = ? AND p.key_hash = ? AND p.state = 'held' AND p.seq < ?
-ORDER BY p.seq
-LIMIT ?
+-- Lists a key's first held rows. UNION ALL joins one copy for each key.
+(SELECT p.pos, p.seq, p.key_hash, 0, LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
+ FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_key`)
+ WHERE p.lane = ? AND p.key_hash = ? AND p.state = 'held'
+ ORDER BY p.seq
+ LIMIT ?)
 
 -- readParked --
 -- Returns rows in list order.
@@ -663,14 +664,18 @@ UPDATE (
 STRAIGHT_JOIN `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY) ON p.pos = d.pos
 SET p.state = 'held', p.blocking = 0, p.available_at = NULL
 
+-- firstHeld --
+-- Finds each key's first held row, or 0. Within an UPDATE, this would lock each deleted row that it passes.
+SELECT COALESCE((SELECT o.pos FROM `Odd "x"`.`order_parked` AS o FORCE INDEX (`order_parked_key`)
+    WHERE o.lane = ? AND o.key_hash = n.key_hash AND o.state = 'held' ORDER BY o.lane, o.key_hash, o.seq LIMIT 1), 0)
+FROM JSON_TABLE(?, '$[*]' COLUMNS (key_hash BIGINT PATH '$')) AS n
+
 -- promote --
--- Makes the first held row the head, unless a blocking row precedes it.
+-- Makes the listed held rows heads, unless a blocking row precedes them.
 UPDATE (
     SELECT DISTINCT h.pos
-    FROM JSON_TABLE(?, '$[*]' COLUMNS (key_hash BIGINT PATH '$')) AS n
-    STRAIGHT_JOIN `Odd "x"`.`order_parked` AS h FORCE INDEX (PRIMARY)
-       ON h.pos = (SELECT o.pos FROM `Odd "x"`.`order_parked` AS o FORCE INDEX (`order_parked_key`)
-                   WHERE o.lane = ? AND o.key_hash = n.key_hash AND o.state = 'held' ORDER BY o.lane, o.key_hash, o.seq LIMIT 1)
+    FROM JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS n
+    STRAIGHT_JOIN `Odd "x"`.`order_parked` AS h FORCE INDEX (PRIMARY) ON h.pos = n.pos
     WHERE COALESCE((SELECT o.seq FROM `Odd "x"`.`order_parked` AS o FORCE INDEX (`order_parked_blocked`)
                     WHERE o.blocking = 1 AND o.lane = h.lane AND o.key_hash = h.key_hash
                     ORDER BY o.lane, o.key_hash, o.seq LIMIT 1) > h.seq, 1) = 1
@@ -1259,8 +1264,11 @@ STRAIGHT_JOIN `Odd "x"`.`order` AS m FORCE INDEX (PRIMARY) ON m.lane = ? AND m.s
 ORDER BY f.seq
 
 -- dueHeads --
--- Lists due retries, oldest first.
-SELECT p.pos, p.seq, p.key_hash, p.blocking, LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
+-- Lists due retries, oldest first, and whether their keys have held rows.
+SELECT p.pos, p.seq, p.key_hash,
+    (SELECT 1 FROM `Odd "x"`.`order_parked` AS h FORCE INDEX (`order_parked_key`)
+     WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' LIMIT 1) IS NOT NULL,
+    LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
 FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
 WHERE p.lane = ? AND p.state = 'retry' AND p.available_at <= UTC_TIMESTAMP(6)
       AND (key_hash IS NULL OR key_hash NOT IN (-1,2))

@@ -503,6 +503,76 @@ SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
   ORDER BY p.seq
 ) c
 WHERE ROWNUM <= :6
+UNION ALL
+SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
+  SELECT /*+ INDEX(p (lane key_hash state seq)) */ p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight
+  FROM "Odd x"."ORDER_PARKED" p
+  WHERE p.lane = :7 AND p.key_hash = :8 AND p.state = 3
+    AND p.seq < NVL((SELECT /*+ INDEX(b (blocking lane key_hash seq)) */ MIN(b.seq) FROM "Odd x"."ORDER_PARKED" b
+      WHERE b.blocking = 1 AND b.lane = :9 AND b.key_hash = :10 AND b.seq > :11), 9223372036854775807)
+  ORDER BY p.seq
+) c
+WHERE ROWNUM <= :12
+UNION ALL
+SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
+  SELECT /*+ INDEX(p (lane key_hash state seq)) */ p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight
+  FROM "Odd x"."ORDER_PARKED" p
+  WHERE p.lane = :13 AND p.key_hash = :14 AND p.state = 3
+    AND p.seq < NVL((SELECT /*+ INDEX(b (blocking lane key_hash seq)) */ MIN(b.seq) FROM "Odd x"."ORDER_PARKED" b
+      WHERE b.blocking = 1 AND b.lane = :15 AND b.key_hash = :16 AND b.seq > :17), 9223372036854775807)
+  ORDER BY p.seq
+) c
+WHERE ROWNUM <= :18
+UNION ALL
+SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
+  SELECT /*+ INDEX(p (lane key_hash state seq)) */ p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight
+  FROM "Odd x"."ORDER_PARKED" p
+  WHERE p.lane = :19 AND p.key_hash = :20 AND p.state = 3
+    AND p.seq < NVL((SELECT /*+ INDEX(b (blocking lane key_hash seq)) */ MIN(b.seq) FROM "Odd x"."ORDER_PARKED" b
+      WHERE b.blocking = 1 AND b.lane = :21 AND b.key_hash = :22 AND b.seq > :23), 9223372036854775807)
+  ORDER BY p.seq
+) c
+WHERE ROWNUM <= :24
+UNION ALL
+SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
+  SELECT /*+ INDEX(p (lane key_hash state seq)) */ p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight
+  FROM "Odd x"."ORDER_PARKED" p
+  WHERE p.lane = :25 AND p.key_hash = :26 AND p.state = 3
+    AND p.seq < NVL((SELECT /*+ INDEX(b (blocking lane key_hash seq)) */ MIN(b.seq) FROM "Odd x"."ORDER_PARKED" b
+      WHERE b.blocking = 1 AND b.lane = :27 AND b.key_hash = :28 AND b.seq > :29), 9223372036854775807)
+  ORDER BY p.seq
+) c
+WHERE ROWNUM <= :30
+UNION ALL
+SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
+  SELECT /*+ INDEX(p (lane key_hash state seq)) */ p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight
+  FROM "Odd x"."ORDER_PARKED" p
+  WHERE p.lane = :31 AND p.key_hash = :32 AND p.state = 3
+    AND p.seq < NVL((SELECT /*+ INDEX(b (blocking lane key_hash seq)) */ MIN(b.seq) FROM "Odd x"."ORDER_PARKED" b
+      WHERE b.blocking = 1 AND b.lane = :33 AND b.key_hash = :34 AND b.seq > :35), 9223372036854775807)
+  ORDER BY p.seq
+) c
+WHERE ROWNUM <= :36
+UNION ALL
+SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
+  SELECT /*+ INDEX(p (lane key_hash state seq)) */ p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight
+  FROM "Odd x"."ORDER_PARKED" p
+  WHERE p.lane = :37 AND p.key_hash = :38 AND p.state = 3
+    AND p.seq < NVL((SELECT /*+ INDEX(b (blocking lane key_hash seq)) */ MIN(b.seq) FROM "Odd x"."ORDER_PARKED" b
+      WHERE b.blocking = 1 AND b.lane = :39 AND b.key_hash = :40 AND b.seq > :41), 9223372036854775807)
+  ORDER BY p.seq
+) c
+WHERE ROWNUM <= :42
+UNION ALL
+SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
+  SELECT /*+ INDEX(p (lane key_hash state seq)) */ p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight
+  FROM "Odd x"."ORDER_PARKED" p
+  WHERE p.lane = :43 AND p.key_hash = :44 AND p.state = 3
+    AND p.seq < NVL((SELECT /*+ INDEX(b (blocking lane key_hash seq)) */ MIN(b.seq) FROM "Odd x"."ORDER_PARKED" b
+      WHERE b.blocking = 1 AND b.lane = :45 AND b.key_hash = :46 AND b.seq > :47), 9223372036854775807)
+  ORDER BY p.seq
+) c
+WHERE ROWNUM <= :48
 
 -- settle --
 UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_LANE" SET lease_until = SYS_EXTRACT_UTC(SYSTIMESTAMP) + NUMTODSINTERVAL(:1 / 1000000, 'SECOND'), served_at = SYS_EXTRACT_UTC(SYSTIMESTAMP) WHERE lane = :2

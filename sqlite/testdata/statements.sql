@@ -430,11 +430,8 @@ UPDATE "order ""x""_parked" SET state = 'dead', available_at = NULL,
 WHERE pos IN (SELECT value FROM json_each(?1));
 
 -- dueHeads
-SELECT
-  ifnull(p.seq, 0), p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.headers,
-  p.created_at, ifnull(p.revision, 0), max(0, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - p.created_at),
-  4 * p.replay + (p.payload IS NULL), p.payload,
-  p.lane, p.pos, p.attempts, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - p.available_at, ifnull(p.reason, '')
+SELECT p.pos, p.seq, p.key_hash, octet_length(p.headers) + ifnull(octet_length(p.payload), 0),
+  EXISTS (SELECT 1 FROM "order ""x""_parked" AS h WHERE h.lane = ?1 AND h.key_hash = p.key_hash AND h.state = 'held')
 FROM "order ""x""_parked" AS p
 WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)
   AND (p.key_hash IN (SELECT value FROM json_each(?3))) IS NOT TRUE
@@ -444,17 +441,23 @@ ORDER BY p.available_at, p.pos
 LIMIT ?2;
 
 -- dueHeld
+SELECT p.pos, p.seq, p.key_hash, octet_length(p.headers) + ifnull(octet_length(p.payload), 0), 0
+FROM json_each(?2) AS k CROSS JOIN "order ""x""_parked" AS head CROSS JOIN "order ""x""_parked" AS p
+WHERE head.pos = k.value AND p.pos IN (
+  SELECT h.pos FROM "order ""x""_parked" AS h
+  WHERE h.lane = ?1 AND h.key_hash = head.key_hash AND h.state = 'held'
+    AND h.seq < ifnull((SELECT min(b.seq) FROM "order ""x""_parked" AS b
+                        WHERE b.lane = ?1 AND b.key_hash = head.key_hash AND b.blocking = 1 AND b.seq > head.seq), 9223372036854775807)
+  ORDER BY h.seq
+  LIMIT ?3 + 0);
+
+-- readParked
 SELECT
   ifnull(p.seq, 0), p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.headers,
   p.created_at, ifnull(p.revision, 0), max(0, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - p.created_at),
   4 * p.replay + (p.payload IS NULL), p.payload,
   p.lane, p.pos, p.attempts, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - p.available_at, ifnull(p.reason, '')
-FROM "order ""x""_parked" AS p
-WHERE p.lane = ?1 AND p.key_hash = ?2 AND p.state = 'held'
-  AND p.seq < ifnull((SELECT min(b.seq) FROM "order ""x""_parked" AS b
-                      WHERE b.lane = ?1 AND b.key_hash = ?2 AND b.blocking = 1 AND b.seq > ?3), 9223372036854775807)
-ORDER BY p.seq
-LIMIT ?4;
+FROM json_each(?1) AS k CROSS JOIN "order ""x""_parked" AS p WHERE p.pos = k.value;
 
 -- packed
 SELECT count(*) = count(m.fields) AND octet_length(' ') = 1, (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000), group_concat(m.fields, char(0)),

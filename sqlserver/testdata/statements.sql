@@ -642,14 +642,18 @@ ORDER BY n.nth
 
 -- dueHeads --
 -- Scans parked_due_at.
-SELECT TOP (@p2) p.pos, p.id, p.seq, p.key_hash, p.blocking, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0)
+SELECT TOP (@p2) p.pos, p.id, p.seq, p.key_hash, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0) AS weight,
+    COALESCE((SELECT TOP (1) 1 FROM [a]]b[].[]]]]; -- '_parked] AS h WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_key]))
+        WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' ORDER BY h.seq), 0)
 FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]))
 WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6))
 ORDER BY p.available_at, p.pos
 
 -- dueUnpaused --
 -- Like dueHeads, without the listed topics and types. An entry without a type matches any.
-SELECT TOP (@p3) p.pos, p.id, p.seq, p.key_hash, p.blocking, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0)
+SELECT TOP (@p3) p.pos, p.id, p.seq, p.key_hash, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0) AS weight,
+    COALESCE((SELECT TOP (1) 1 FROM [a]]b[].[]]]]; -- '_parked] AS h WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_key]))
+        WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' ORDER BY h.seq), 0)
 FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]))
 WHERE p.lane = @p2 AND p.state = 'retry' AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6))
   AND NOT EXISTS (SELECT 1 FROM OPENJSON(@p1) WITH (topic varchar(max) '$.t', type varchar(max) '$.y') AS n
@@ -657,19 +661,17 @@ WHERE p.lane = @p2 AND p.state = 'retry' AND p.available_at <= CAST(SYSUTCDATETI
       AND (n.type IS NULL OR (p.type = CONVERT(varbinary(max), n.type, 2) AND DATALENGTH(p.type) = DATALENGTH(CONVERT(varbinary(max), n.type, 2)))))
 ORDER BY p.available_at, p.pos
 
--- dueBarrier --
--- Finds the key's next blocking row, if any, in parked_blocked.
-SELECT TOP (1) p.seq
-FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_blocked]))
-WHERE p.blocking = 1 AND p.lane = @p1 AND p.key_hash = @p2 AND p.seq > @p3
-ORDER BY p.seq
-
 -- dueHeld --
--- Finds a key's first held rows in parked_key.
-SELECT TOP (@p4) p.pos, p.id, p.seq, p.key_hash, p.blocking, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0)
-FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_key]))
-WHERE p.lane = @p1 AND p.key_hash = @p2 AND p.state = 'held' AND p.seq < @p3
-ORDER BY p.seq
+-- Finds each key's next blocking row in parked_blocked, and the first held rows before that in parked_key.
+SELECT h.pos, h.id, h.seq, h.key_hash, h.weight, 0
+FROM OPENJSON(@p1) WITH (key_hash bigint '$.k', head bigint '$.h') AS n
+OUTER APPLY (
+    SELECT TOP (1) p.seq FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_blocked]))
+    WHERE p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash AND p.seq > n.head ORDER BY p.seq) AS b
+CROSS APPLY (
+    SELECT TOP (@p3) p.pos, p.id, p.seq, p.key_hash, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0) AS weight FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_key]))
+    WHERE p.lane = @p2 AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h
+WHERE b.seq IS NULL OR h.seq < b.seq
 
 -- readParked --
 -- By parked's primary key, in the order of the list.

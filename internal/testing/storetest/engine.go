@@ -46,7 +46,6 @@ type Engine struct {
 	KeepsRenewal   bool   // Settle does not renew a lease that already ends a little later than a renewed one would
 	NumbersAsNamed bool   // Settle numbers parked and done rows in the order of its lists, not by seq
 	ReadsBlocked   bool   // Ready returns the payloads of blocked rows
-	DueEqualShares bool   // Due leaves the remainder unused when it divides its limit among keys
 }
 
 // Text is an argument for a text column of the outbox. Some engines store those as bytes.

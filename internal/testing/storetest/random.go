@@ -75,7 +75,7 @@ func (h *history) operate() {
 
 // turn publishes or fails due and ready messages. Like a relay, it stops a key at a failure that blocks.
 func (h *history) turn(lane int) {
-	lease, limit := h.Claim(lane, "me"), dialect.Limit{Rows: 1 + h.r.IntN(8)}
+	lease, limit := h.Claim(lane, "me"), dialect.Limit{Rows: 1 + h.r.IntN(8), Depth: h.r.IntN(3)}
 	h.surface(h.DB, lease, 1+h.r.IntN(3))
 	rows, err := h.Store.Due(h.Context(), h.DB, lane, limit)
 	h.OK(err)

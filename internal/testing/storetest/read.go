@@ -3,7 +3,6 @@ package storetest
 import (
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -182,17 +181,17 @@ func testDue(f *Fixture) {
 		3: {a + ".1", b + ".1", "free"},
 		4: {a + ".1", a + ".2", b + ".1", "free"},
 		5: {a + ".1", a + ".2", b + ".1", b + ".2", "free"},
-		6: {a + ".1", a + ".2", b + ".1", b + ".2", b + ".3", "free"}, // b gets the remainder
+		6: {a + ".1", a + ".2", b + ".1", b + ".2", "free"}, // the shares are equal
 		7: {a + ".1", a + ".2", a + ".3", b + ".1", b + ".2", b + ".3", "free"},
 		99: {
 			a + ".1", a + ".2", a + ".3", a + ".4", a + ".5", b + ".1", b + ".2", b + ".3", b + ".4", b + ".5", "free",
 		},
 	} {
-		if rows == 6 && f.Engine.DueEqualShares {
-			want = slices.Delete(want, 4, 5)
-		}
 		f.Is(fmt.Sprintf("%d rows", rows), f.Due(dialect.Limit{Rows: rows}), want)
 	}
+	f.Is("a depth of 2", f.Due(dialect.Limit{Rows: 5, Depth: 2}), []string{a + ".1", a + ".2", a + ".3", b + ".1", b + ".2"})
+	f.Is("a depth beyond the limit", f.Due(dialect.Limit{Rows: 3, Depth: 63}), []string{a + ".1", a + ".2", a + ".3"})
+	f.Is("a depth beyond the keys", f.Due(dialect.Limit{Rows: 11, Depth: 63}), f.Due(dialect.Limit{Rows: 99}))
 	size := int64(len(`{"a":1}`) + len(`{}`))
 	for bytes, want := range map[int64]int{1: 1, size: 1, size + 1: 2, 2 * size: 2, 1 << 40: 11} {
 		f.Is(fmt.Sprintf("%d bytes", bytes), len(f.Due(dialect.Limit{Rows: 99, Bytes: bytes})), want)

@@ -164,6 +164,9 @@ func TestPauses(t *testing.T) {
 	r.want("paused or failing after a success", c.Failing(r.now), false)
 	c.fresh.RecordOutage(r.now, Outage{Began: began})
 	r.want("paused by a call that began before it", c.BreakerOpen(r.now), false)
+	r.want("the delay of an old retry right after the outage", r.outage(&c.retries, Outage{Age: time.Hour}), time.Second)
+	r.pass(time.Minute)
+	r.accept(&c.fresh)
 	for age, delay := range map[time.Duration]time.Duration{0: time.Second, 5 * time.Second: 5 * time.Second, time.Hour: 30 * time.Second} {
 		r.want("the delay of a retry beside successes", r.outage(&c.retries, Outage{Age: age}), delay)
 	}
