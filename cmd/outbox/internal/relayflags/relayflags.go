@@ -94,7 +94,7 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 	cli.NumberFlag(fs, &c.Relay.MaxAttempts, "max-attempts", "the `number` of failed attempts after which a message becomes a dead letter (default 20; webhooks 160, about three days)")
 	duration(&c.Relay.RetryMin, "retry-min", "the longest `duration` of the first backoff; it doubles with each retry, and jitter picks a random delay below it (default 1s)")
 	duration(&c.Relay.RetryMax, "retry-max", "the `duration` at which the exponential backoff stops doubling (default 5m, webhooks 1h)")
-	duration(&c.Relay.BreakerMin, "breaker-min", "the `duration` for which the circuit breaker first delays retries when the broker is unavailable (default 500ms)")
+	duration(&c.Relay.BreakerMin, "breaker-min", "the `duration` of the circuit breaker's first delay when the broker is unavailable (default 500ms)")
 	duration(&c.Relay.BreakerMax, "breaker-max", "the `duration` of the circuit breaker's longest delay; a webhook's Retry-After may be longer (default 30s)")
 	fs.Func("on-dead", "the `policy` for the newer messages of a dead letter's key: hold makes them wait, pass lets them go (default hold)", func(s string) error {
 		switch s {
