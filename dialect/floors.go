@@ -30,6 +30,7 @@ type Horizon struct {
 	// Begun is a transaction number above those of all transactions that had begun to write.
 	Begun int64
 	// Running is the number of the oldest transaction that was still writing. It equals Begun if there was none.
+	// An engine may leave out transactions that have not written to the ready table.
 	Running int64
 	// Oldest is the smallest seq that was ready, 0 when none was.
 	Oldest int64

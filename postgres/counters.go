@@ -23,7 +23,7 @@ type counter struct {
 func counters(version int, highestSeq string) []counter {
 	list := []counter{
 		{"{ready}", "seq", highestSeq, highestDoneSQL("seq"), []string{"{ready}", "{parked}", "{done}", "{lane}"}},
-		{"{parked}", "pos", "SELECT max(pos) FROM {parked}", "0", []string{"{parked}"}},
+		{"{parked}", "pos", "SELECT pos FROM {parked}, " + thousandSQL + " ORDER BY pos DESC LIMIT 1", "0", []string{"{parked}"}},
 		{"{done}", "pos", "0", highestDoneSQL("pos"), []string{"{done}"}},
 	}
 	if version >= 3 {

@@ -120,7 +120,7 @@ func (in *inspector) tables(ctx context.Context) (err error) {
 	in.Schema = cmp.Or(in.Schema, in.found.home())
 	in.Identity = sqlstore.Identity(in.found.id, in.session.database, in.Schema, in.store.tables.Prefix)
 	if in.found.Usable() {
-		for _, check := range []func(context.Context, querier) error{in.logged, in.rowSecurity, in.sequence, in.counters, in.foreignKeys} {
+		for _, check := range []func(context.Context, querier) error{in.logged, in.rowSecurity, in.sequence, in.counters, in.foreignKeys, in.oldWriter} {
 			if err := check(ctx, on); err != nil {
 				return err
 			}

@@ -100,6 +100,9 @@ func (s *store) changeLane(ctx context.Context, tx *sql.Tx, statement sqlstore.F
 			keys = append(keys, k.key.V)
 		}
 	}
+	if err := run(ctx, tx, noScanSQL); err != nil {
+		return 0, err
+	}
 	return n, s.promote(ctx, tx, lane, keys)
 }
 

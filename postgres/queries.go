@@ -14,8 +14,7 @@ import (
 //   - Indexed predicates use literals and compare times with statement_timestamp(). It is
 //     stable, so it can bound an index scan; the volatile clock_timestamp() cannot. Writes
 //     use clock_timestamp(), because the statement may have waited for a lock.
-//   - To get the first row of an index, ORDER BY lists the index's columns. With a bare LIMIT 1 the
-//     planner may scan the whole table and find nothing.
+//   - A frequent statement must not depend on statistics; plans.go says how.
 //   - Rows are selected by ANY (ARRAY(SELECT ...)), whose length the planner estimates at
 //     10. If it saw a thousand values, it would scan a table of tens of thousands of rows.
 //   - A (place, id) pair identifies a row. IS TRUE keeps the test of the pairs a hashed
@@ -24,17 +23,21 @@ import (
 //     (SELECT FROM fence) holds, which the executor evaluates before the first change.
 
 // dueSomeSQL reports whether the lane has a parked row that is due.
-const dueSomeSQL = `((SELECT p.pos FROM {parked} AS p WHERE p.lane = l.lane AND p.state = 'retry'
+const dueSomeSQL = `((SELECT p.pos FROM {parked} AS p, ` + thousandSQL + ` WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL
-    OR (SELECT p.pos FROM {parked} AS p WHERE p.lane = l.lane AND p.state = 'scheduled'
+    OR (SELECT p.pos FROM {parked} AS p, ` + thousandSQL + ` WHERE p.lane = l.lane AND p.state = 'scheduled'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL)`
 
+// seqCounterSQL is the sequence behind ready.seq.
+const seqCounterSQL = `pg_get_serial_sequence(pg_typeof(NULL::{ready})::text, 'seq')::regclass`
+
 // serverSQL identifies the server and its copy of the tables. The start time changes with a restart or failover.
-// A table's file changes when a backup is restored on the same server.
+// A table's file changes when a backup is restored on the same server, and the sequence's file when it is restarted.
 const serverSQL = `(SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::{lane})::text::regclass)))`
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::{lane})::text::regclass))
+    + coalesce(pg_relation_filenode(` + seqCounterSQL + `)::bigint, 0))`
 
 const pollSQL = `
 -- Reads one entry each of ready's primary key and parked_due_at per lane, and locks
@@ -43,7 +46,7 @@ const pollSQL = `
 SELECT l.lane, l.epoch, ` + dueSomeSQL + `, l.owner <> ''
 FROM {lane} AS l
 WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
-  AND ((SELECT r.seq FROM {ready} AS r WHERE r.lane = l.lane AND r.seq >
+  AND ((SELECT r.seq FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane AND r.seq >
             CASE WHEN $4::bigint IN (0, ` + serverSQL + `) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
     OR ` + dueSomeSQL + `)
@@ -57,8 +60,11 @@ UNION ALL
 SELECT -1, coalesce(sum(number), 0)::bigint, false, false FROM {control} WHERE kind = '` + dialect.RuleKind + `'`
 
 const lastSeqSQL = `
--- The last seq assigned, committed or not.
-SELECT coalesce(pg_sequence_last_value(pg_get_serial_sequence($1::text, 'seq')::regclass), 0), ` + serverSQL
+-- The last seq assigned, committed or not. With a cache it is 0, because a session may
+-- keep a lower seq for a later transaction.
+SELECT coalesce((
+    SELECT pg_sequence_last_value(seqrelid) FROM pg_catalog.pg_sequence
+    WHERE seqrelid = (SELECT ` + seqCounterSQL + `) AND seqcache = 1), 0), ` + serverSQL
 
 const horizonSQL = `
 -- Only writers have transaction ids, so a reader's old snapshot holds nothing back. xmin is
@@ -68,7 +74,7 @@ const horizonSQL = `
 -- above its floor, by ready's primary key.
 SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, ` + serverSQL + `, o.seq
 FROM (SELECT txid_snapshot_xmin(txid_current_snapshot()) AS xmin, txid_snapshot_xmax(txid_current_snapshot()) AS xmax) AS s,
-    (SELECT coalesce(min((SELECT r.seq FROM {ready} AS r WHERE r.lane = l.lane AND r.seq >
+    (SELECT coalesce(min((SELECT r.seq FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane AND r.seq >
             CASE WHEN $2::bigint IN (0, ` + serverSQL + `) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane, r.seq LIMIT 1)), 0) AS seq
      FROM {lane} AS l) AS o
@@ -78,14 +84,9 @@ const pendingSQL = `
 -- As poll, over all lanes.
 SELECT
     coalesce(bool_or(
-        (SELECT r.seq FROM {ready} AS r WHERE r.lane = l.lane
+        (SELECT r.seq FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane
          ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
-     OR (SELECT p.pos FROM {parked} AS p WHERE p.lane = l.lane AND p.state = 'retry'
-           AND p.available_at <= statement_timestamp()
-         ORDER BY p.available_at LIMIT 1) IS NOT NULL
-     OR (SELECT p.pos FROM {parked} AS p WHERE p.lane = l.lane AND p.state = 'scheduled'
-           AND p.available_at <= statement_timestamp()
-         ORDER BY p.available_at LIMIT 1) IS NOT NULL), false) AS work,
+     OR ` + dueSomeSQL + `), false) AS work,
     coalesce(bool_or(l.lease_until > statement_timestamp() AND l.owner NOT IN ('', $1::text)), false) AS held
 FROM {lane} AS l
 WHERE ` + primarySQL
@@ -141,8 +142,9 @@ FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::tex
 ORDER BY m.place`
 
 const cancelSQL = `
--- By parked_scheduled_id. Waits for a surface that has locked the row, and then finds it gone.
-DELETE FROM {parked} WHERE id = $1::text::uuid AND state = 'scheduled'`
+-- By parked_id. Waits for a surface that has locked the row, and then finds it gone.
+DELETE FROM {parked} WHERE id = $1::text::uuid AND (state = 'scheduled') IS TRUE
+  AND ($1::text IS NOT NULL OR ` + costlySQL + `)`
 
 // insertRevised inserts the messages once their keys' rows, k, are updated. Each revision
 // is the key's last one minus the number of later messages with that key.
@@ -170,18 +172,19 @@ const reviseGivenSQL = `
 -- Like revise, but some keys have a first revision, $15. Writes nothing unless each of
 -- those is the next and every key has a row. The update sees the locked versions.
 WITH last AS (
-    SELECT n.place, n.messages, n.first, r.key_hash, r.key, r.revision
-    FROM unnest($12::bigint[], $13::text[], $14::bigint[], $15::bigint[]) WITH ORDINALITY AS n(key_hash, key, messages, first, place)
-    JOIN {revision} AS r ON r.key_hash = n.key_hash AND r.key = n.key
-    ORDER BY n.place
-    FOR UPDATE OF r
+    SELECT n.messages, n.first, r.key_hash, r.key, r.revision
+    FROM unnest($12::bigint[], $13::text[], $14::bigint[], $15::bigint[]) AS n(key_hash, key, messages, first)
+    CROSS JOIN LATERAL (
+        SELECT key_hash, key, revision FROM {revision}, ` + thousandSQL + `
+        WHERE key_hash = n.key_hash AND key BETWEEN n.key AND n.key
+        ORDER BY key LIMIT 1 FOR UPDATE) AS r
 ), fits AS (
     SELECT count(*) FROM last
     HAVING count(*) = cardinality($12::bigint[]) AND bool_and(first IN (0, revision + 1))
 ), k AS (
-    UPDATE {revision} AS r SET revision = l.revision + l.messages
-    FROM last AS l
-    WHERE r.key_hash = l.key_hash AND r.key = l.key AND EXISTS (SELECT FROM fits)
+    INSERT INTO {revision} AS r (key_hash, key, revision)
+    SELECT key_hash, key, revision + messages FROM last WHERE EXISTS (SELECT FROM fits)
+    ON CONFLICT (key_hash, key) DO UPDATE SET revision = excluded.revision
     RETURNING r.key_hash, r.key, r.revision
 )` + insertRevised
 
@@ -201,17 +204,17 @@ ON CONFLICT (key_hash, key) DO NOTHING`
 
 const lastRevisionSQL = `
 -- By the primary key.
-SELECT revision FROM {revision} WHERE key_hash = $1::bigint AND key = $2::text`
+SELECT revision FROM {revision}, ` + thousandSQL + `
+WHERE key_hash = $1::bigint AND key BETWEEN $2::text AND $2::text
+ORDER BY key LIMIT 1`
 
 const advanceSQL = `
--- By the primary key. Waits for the row, then finds the revision in its newest version.
-WITH last AS (
-    SELECT revision FROM {progress}
-    WHERE consumer = $1::text AND key_hash = $2::bigint AND key = $3::text
-    FOR UPDATE
+-- Waits for the row, then finds the revision in its newest version.
+WITH last AS (` + progressSQL + ` FOR UPDATE
 ), next AS (
-    UPDATE {progress} AS p SET revision = $4::bigint FROM last
-    WHERE p.consumer = $1::text AND p.key_hash = $2::bigint AND p.key = $3::text AND last.revision = $4::bigint - 1
+    INSERT INTO {progress} (consumer, key_hash, key, revision)
+    SELECT $1::text, $2::bigint, $3::text, $4::bigint FROM last WHERE last.revision = $4::bigint - 1
+    ON CONFLICT (consumer, key_hash, key) DO UPDATE SET revision = excluded.revision
 )
 SELECT revision FROM last`
 
@@ -222,7 +225,9 @@ ON CONFLICT (consumer, key_hash, key) DO NOTHING`
 
 const progressSQL = `
 -- By the primary key.
-SELECT revision FROM {progress} WHERE consumer = $1::text AND key_hash = $2::bigint AND key = $3::text`
+SELECT revision FROM {progress}, ` + thousandSQL + `
+WHERE consumer = $1::text AND key_hash = $2::bigint AND key BETWEEN $3::text AND $3::text
+ORDER BY key LIMIT 1`
 
 const setProgressSQL = `
 INSERT INTO {progress} (consumer, key_hash, key, revision) VALUES ($1::text, $2::bigint, $3::text, $4::bigint)
@@ -233,14 +238,14 @@ const surfaceDueSQL = `
 -- nothing.
 SELECT
     EXISTS (SELECT FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint),
-    (SELECT p.pos FROM {parked} AS p WHERE p.lane = $1::int AND p.state = 'scheduled'
+    (SELECT p.pos FROM {parked} AS p, ` + thousandSQL + ` WHERE p.lane = $1::int AND p.state = 'scheduled'
         AND p.available_at <= statement_timestamp() ORDER BY p.available_at LIMIT 1) IS NOT NULL
 WHERE ` + primarySQL
 
-const surfaceTimeoutSQL = `
--- For this transaction only. A producer that has inserted the same id and does
--- not end must not hold up the lane; nor must a network that cuts this off.
-SELECT set_config('lock_timeout', '200ms', true), set_config('idle_in_transaction_session_timeout', '30s', true)`
+// surfaceSettingsSQL applies to one transaction. A producer that has inserted the same id and does
+// not end must not hold up the lane; nor must a network that cuts this off.
+const surfaceSettingsSQL = noScanSQL + `, set_config('enable_sort', 'off', true),
+    set_config('lock_timeout', '200ms', true), set_config('idle_in_transaction_session_timeout', '30s', true)`
 
 const surfaceSQL = `
 -- Locks the lane row; without it nothing below happens. Due rows come by
@@ -252,7 +257,7 @@ WITH fence AS MATERIALIZED (
 ), due AS (
     DELETE FROM {parked}
     WHERE pos = ANY (ARRAY(
-        SELECT p.pos FROM {parked} AS p
+        SELECT p.pos FROM {parked} AS p, ` + thousandSQL + `
         WHERE p.lane = $1::int AND p.state = 'scheduled' AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at, p.pos LIMIT $4::bigint
         FOR UPDATE SKIP LOCKED))
@@ -317,20 +322,24 @@ const readyRestSQL = `created_at, revision, nullif(replay, 0),
 const ageSQL = `(date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint`
 
 // readyRangeSQL selects the lane's rows after $2, if that position came from this server.
-const readyRangeSQL = `FROM {ready} AS m
-    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, ` + serverSQL + `) THEN $2::bigint ELSE 0 END
-    ORDER BY m.lane, m.seq`
+const readyRangeSQL = `FROM (
+        SELECT r.* FROM {ready} AS r, ` + thousandSQL + `
+        WHERE r.lane = (SELECT $1::int)
+          AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, ` + serverSQL + `) THEN $2::bigint ELSE 0 END)
+        -- Far above any useful batch. It keeps the estimate for a backlog below the threshold of JIT.
+        ORDER BY r.seq LIMIT 200000) AS m
+    ORDER BY m.seq`
 
 // readyBlockedSQL reports whether the ready row's key is blocked. If the lane has any blocked key, it reads one entry
 // of parked_blocked. LIMIT keeps the planner from hashing all entries instead.
 const readyBlockedSQL = `CASE WHEN (
-        SELECT true FROM {parked} AS p WHERE p.lane = $1::int AND p.blocking
+        SELECT true FROM {parked} AS p, ` + thousandSQL + ` WHERE p.lane = $1::int AND p.blocking
         ORDER BY p.lane, p.key_hash, p.seq LIMIT 1) IS NULL
     THEN false
     ELSE (
-        SELECT true FROM {parked} AS p
+        SELECT true FROM {parked} AS p, ` + thousandSQL + `
         WHERE p.lane = m.lane AND p.key_hash = m.key_hash AND p.blocking
-        LIMIT 1) IS NOT NULL
+        ORDER BY p.seq LIMIT 1) IS NOT NULL
     END`
 
 const dueSQL = `
@@ -353,20 +362,21 @@ WITH head AS MATERIALIZED (
         greatest(1, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking))) AS each
     FROM head
 ), behind AS MATERIALIZED (
-    SELECT q.pos, h.place, q.seq
+    SELECT q.pos, h.place, q.nth
     FROM head AS h
-    CROSS JOIN LATERAL (
-        SELECT p.pos, p.seq FROM {parked} AS p
+    CROSS JOIN unnest(ARRAY(SELECT pos FROM (
+        SELECT p.pos FROM {parked} AS p, ` + thousandSQL + `
         WHERE p.lane = $1::int AND p.key_hash = h.key_hash AND p.state = 'held'
           AND p.seq < coalesce((
-            SELECT n.seq FROM {parked} AS n
+            SELECT n.seq FROM {parked} AS n, ` + thousandSQL + `
             WHERE n.lane = $1::int AND n.key_hash = h.key_hash AND n.blocking AND n.pos <> h.pos
             ORDER BY n.seq LIMIT 1), 9223372036854775807)
-        ORDER BY p.seq
+        -- The known limit and the array keep the estimate below the threshold of JIT.
+        ORDER BY p.seq LIMIT $2::bigint) AS held
         LIMIT (SELECT each FROM share)
-    ) AS q
+    )) WITH ORDINALITY AS q (pos, nth)
     WHERE h.blocking
-    ORDER BY h.place, q.seq
+    ORDER BY h.place, q.nth
     LIMIT (SELECT rest FROM share)
 )
 SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, age, pos, attempts, overdue, reason
@@ -382,9 +392,10 @@ FROM (
     FROM (
         SELECT pos, place, 0::bigint AS nth FROM head
         UNION ALL
-        SELECT pos, place, seq FROM behind
+        SELECT pos, place, nth FROM behind
     ) AS d
-    CROSS JOIN LATERAL (SELECT * FROM {parked} AS f WHERE f.pos = d.pos LIMIT 1) AS p
+    CROSS JOIN LATERAL (
+        SELECT f.* FROM {parked} AS f, ` + thousandSQL + ` WHERE f.pos BETWEEN d.pos AND d.pos ORDER BY f.pos LIMIT 1) AS p
 ) AS r
 WHERE before < $3::bigint AND (SELECT ` + primarySQL + `)
 ORDER BY place, nth`
@@ -393,8 +404,7 @@ ORDER BY place, nth`
 
 const settleSQL = `
 -- The fence locks and renews the newest version of the lane row before any other row
--- changes. Rows are found by ready's primary key. If the network cuts the client off
--- mid-transaction, the server must not keep the lane locked. $7 and $8, the lowest and
+-- changes. Rows are found by ready's primary key. $7 and $8, the lowest and
 -- highest place, are hidden from the planner: with stale statistics it would replan every
 -- settlement.
 WITH fence AS (
@@ -407,8 +417,7 @@ WITH fence AS (
     WHERE lane = $1::int AND EXISTS (SELECT FROM fence)
       AND seq BETWEEN (SELECT $7::bigint) AND (SELECT $8::bigint)
       AND ((seq, id) IN (SELECT unnest($5::bigint[]), unnest($6::uuid[]))) IS TRUE
-)
-SELECT EXISTS (SELECT FROM fence), set_config('idle_in_transaction_session_timeout', '30s', true)`
+)` + settledSQL
 
 const settleArchiveSQL = `
 -- Like settle. Archives exactly the rows that it deletes.
@@ -427,18 +436,24 @@ WITH fence AS (
     INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
     FROM gone ORDER BY seq
-)
-SELECT EXISTS (SELECT FROM fence), set_config('idle_in_transaction_session_timeout', '30s', true)`
+)` + settledSQL
 
 // The statements below run after the fence, in its transaction. Each returns the keys whose
 // parked rows it changed.
+
+// These two select the rows of lane $1 that have the places $2 and the ids $3.
+const (
+	namedReadySQL = `id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
+      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE`
+	namedParkedSQL = `pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
+      AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE`
+)
 
 const publishParkedSQL = `
 -- By parked's primary key.
 WITH gone AS (
     DELETE FROM {parked}
-    WHERE lane = $1::int AND pos = ANY (ARRAY(SELECT unnest($2::bigint[])))
-      AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    WHERE ` + namedParkedSQL + `
     RETURNING key_hash
 )
 SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL`
@@ -447,8 +462,7 @@ const publishParkedArchiveSQL = `
 -- By parked's primary key.
 WITH gone AS (
     DELETE FROM {parked}
-    WHERE lane = $1::int AND pos = ANY (ARRAY(SELECT unnest($2::bigint[])))
-      AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    WHERE ` + namedParkedSQL + `
     RETURNING *
 ), kept AS (
     INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
@@ -458,11 +472,10 @@ WITH gone AS (
 SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL`
 
 const expireSQL = `
--- By ready's primary key. It changes no parked row, so it returns no keys.
+-- By ready's index on id. It changes no parked row, so it returns no keys.
 WITH gone AS (
     DELETE FROM {ready}
-    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
-      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    WHERE ` + namedReadySQL + `
     RETURNING *
 )
 INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
@@ -473,8 +486,7 @@ const expireParkedSQL = `
 -- By parked's primary key.
 WITH gone AS (
     DELETE FROM {parked}
-    WHERE lane = $1::int AND pos = ANY (ARRAY(SELECT unnest($2::bigint[])))
-      AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    WHERE ` + namedParkedSQL + `
     RETURNING *
 ), kept AS (
     INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
@@ -483,15 +495,16 @@ WITH gone AS (
 )
 SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL`
 
+// failureSQL selects the nth failure. Failures are sorted by place, so a binary search finds that of a row. A join that was
+// planned for few rows would compare all pairs.
+const failureSQL = `SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
+            ($7::bool[])[nth] AS blocking, ($8::text[])[nth] AS reason`
+
 const failSQL = `
--- By ready's primary key.
-WITH failure AS MATERIALIZED (
-    SELECT seq, attempts, dead, delay, blocking, reason FROM unnest($2::bigint[], $4::int[], $5::bool[], $6::bigint[], $7::bool[], $8::text[])
-        AS f(seq, attempts, dead, delay, blocking, reason)
-), gone AS (
+-- By ready's index on id.
+WITH gone AS (
     DELETE FROM {ready}
-    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
-      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    WHERE ` + namedReadySQL + `
     RETURNING *
 ), kept AS (
     INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
@@ -500,7 +513,8 @@ WITH failure AS MATERIALIZED (
         f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
         CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
         CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
-    FROM gone AS g JOIN failure AS f ON f.seq = g.seq
+    FROM gone AS g, LATERAL (` + failureSQL + `
+            FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
     ORDER BY g.seq
 )
 SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL`
@@ -509,23 +523,22 @@ const failParkedSQL = `
 -- By parked's primary key.
 WITH changed AS (
     UPDATE {parked} AS p
-    SET attempts = f.attempts, reason = f.reason, blocking = f.blocking AND p.key_hash IS NOT NULL,
-        state = CASE WHEN f.dead THEN 'dead' ELSE 'retry' END, parked_at = clock_timestamp(),
-        available_at = CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
-    FROM unnest($2::bigint[], $3::uuid[], $4::int[], $5::bool[], $6::bigint[], $7::bool[], $8::text[])
-        AS f(pos, id, attempts, dead, delay, blocking, reason)
-    WHERE p.lane = $1::int AND p.pos = f.pos AND p.pos = ANY (ARRAY(SELECT unnest($2::bigint[])))
-      AND (p.id = f.id) IS TRUE
+    SET parked_at = clock_timestamp(), (attempts, reason, blocking, state, available_at) = (
+        SELECT f.attempts, f.reason, f.blocking AND p.key_hash IS NOT NULL,
+            CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+            CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
+        FROM (` + failureSQL + `
+            FROM array_position($3::uuid[], p.id, width_bucket(p.pos - 1, $2::bigint[]) + 1) AS nth) AS f)
+    WHERE ` + namedParkedSQL + `
     RETURNING p.key_hash
 )
 SELECT DISTINCT key_hash FROM changed WHERE key_hash IS NOT NULL`
 
 const holdSQL = `
--- By ready's primary key.
+-- By ready's index on id.
 WITH gone AS (
     DELETE FROM {ready}
-    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
-      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    WHERE ` + namedReadySQL + `
     RETURNING *
 ), kept AS (
     INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
@@ -543,26 +556,27 @@ WITH first AS MATERIALIZED (
     SELECT k.key_hash, b.seq AS blocking_seq, h.pos AS held_pos, h.seq AS held_seq
     FROM unnest($2::bigint[]) AS k(key_hash)
     LEFT JOIN LATERAL (
-        SELECT p.seq FROM {parked} AS p
+        SELECT p.seq FROM {parked} AS p, ` + thousandSQL + `
         WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.blocking
         ORDER BY p.seq LIMIT 1) AS b ON true
     LEFT JOIN LATERAL (
-        SELECT p.pos, p.seq FROM {parked} AS p
+        SELECT p.pos, p.seq FROM {parked} AS p, ` + thousandSQL + `
         WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.state = 'held'
         ORDER BY p.seq LIMIT 1) AS h ON true
 ), promoted AS (
     UPDATE {parked} AS p
     SET state = 'retry', blocking = true, available_at = clock_timestamp()
-    FROM first AS f
-    WHERE p.pos = f.held_pos AND p.pos = ANY (ARRAY(SELECT held_pos FROM first))
-      AND (f.blocking_seq IS NULL OR f.held_seq < f.blocking_seq)
+    WHERE p.pos = ANY (ARRAY(SELECT f.held_pos FROM first AS f WHERE f.blocking_seq IS NULL OR f.held_seq < f.blocking_seq))
 )
 -- Hold a retry that is not its key's first row.
 UPDATE {parked} AS p
 SET state = 'held', blocking = false, available_at = NULL
-FROM first AS f
-WHERE p.lane = $1::int AND p.key_hash = f.key_hash AND p.key_hash = ANY (ARRAY(SELECT key_hash FROM first))
-  AND p.blocking AND p.state = 'retry' AND p.seq > least(f.blocking_seq, f.held_seq)`
+WHERE p.pos = ANY (ARRAY(
+    SELECT b.pos FROM first AS f, LATERAL (
+        SELECT p.pos FROM {parked} AS p, ` + thousandSQL + `
+        WHERE p.lane = $1::int AND p.key_hash = f.key_hash AND p.blocking AND (p.state = 'retry') IS TRUE
+          AND p.seq > least(f.blocking_seq, f.held_seq)
+        ORDER BY p.seq) AS b))`
 
 // firstShelfSQL is the start of shelf 0; see [dialect.ShelfStart].
 const firstShelfSQL = `timestamptz '2110-01-01 00:00:00+00'`
@@ -578,7 +592,7 @@ CROSS JOIN LATERAL (
 WHERE ` + primarySQL
 
 const unshelveSettingsSQL = indexOrderSQL + `,
--- A plan made for a small table stays cached. See also surfaceTimeout.
+-- A plan made for a small table stays cached. See also surfaceSettings.
     set_config('enable_seqscan', 'off', true), set_config('idle_in_transaction_session_timeout', '30s', true)`
 
 const unshelveSQL = `
@@ -641,20 +655,22 @@ const statsSQL = `
 -- Counts go lane by lane along ready's primary key, parked_due_at and
 -- parked_blocked, and stop at the limit.
 SELECT
-    (SELECT count(*) FROM (SELECT FROM {lane} AS l JOIN {ready} AS r ON r.lane = l.lane LIMIT $1::bigint) AS c),
+    (SELECT count(*) FROM (SELECT FROM {lane} AS l CROSS JOIN LATERAL (
+        SELECT FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane ORDER BY r.seq LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c),
     ` + countParkedSQL + `p.state = 'scheduled'` + upToLimitSQL + `,
     ` + countParkedSQL + `p.state = 'retry' AND p.available_at < ` + firstShelfSQL + upToLimitSQL + `,
     ` + countParkedSQL + `p.state = 'held'` + upToLimitSQL + `,
     ` + countParkedSQL + `p.state = 'dead'` + upToLimitSQL + `,
-    (SELECT count(*) FROM (
-        SELECT DISTINCT ON (p.lane, p.key_hash) p.lane FROM {parked} AS p
-        WHERE p.blocking ORDER BY p.lane, p.key_hash LIMIT (SELECT $1::bigint)) AS c),
+    (SELECT count(*) FROM (SELECT FROM (
+        SELECT p.key_hash, lag(p.key_hash) OVER (ORDER BY p.lane, p.key_hash, p.seq ROWS CURRENT ROW) AS previous
+        FROM {parked} AS p, ` + thousandSQL + ` WHERE p.blocking) AS b
+        WHERE key_hash IS DISTINCT FROM previous LIMIT $1::bigint) AS c),
     (SELECT coalesce((extract(epoch FROM statement_timestamp() - min(o.since)) * 1000000)::bigint, 0)
      FROM {lane} AS l
      CROSS JOIN LATERAL (
-        (SELECT r.ready_at AS since FROM {ready} AS r WHERE r.lane = l.lane ORDER BY r.lane, r.seq LIMIT 1)
+        (SELECT r.ready_at AS since FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane ORDER BY r.lane, r.seq LIMIT 1)
         UNION ALL
-        (SELECT p.available_at FROM {parked} AS p WHERE p.lane = l.lane AND p.state = 'retry'
+        (SELECT p.available_at FROM {parked} AS p, ` + thousandSQL + ` WHERE p.lane = l.lane AND p.state = 'retry'
            AND p.available_at <= statement_timestamp()
          ORDER BY p.available_at LIMIT 1)) AS o),
     (SELECT count(*) FROM {lane} WHERE owner <> '' AND lease_until > statement_timestamp()),
@@ -823,22 +839,23 @@ const purgeSQL = `
 -- a plan that hashes the whole table. The key is compared too, because a ctid is unique
 -- only within a partition.
 WITH old AS MATERIALIZED (
-    SELECT ctid, done_at, pos FROM {done}
+    SELECT ctid, done_at, pos FROM {done}, ` + thousandSQL + `
     WHERE done_at <= statement_timestamp() - $1::bigint * interval '1 microsecond'
     ORDER BY done_at, pos
     LIMIT $2::bigint
     FOR UPDATE SKIP LOCKED
 )
 DELETE FROM {done} AS d
-USING old AS o
-WHERE d.ctid = ANY (ARRAY(SELECT ctid FROM old)) AND d.done_at = o.done_at AND d.pos = o.pos`
+WHERE d.ctid = ANY (ARRAY(SELECT ctid FROM old))
+  AND ((d.done_at, d.pos) IN (SELECT unnest(ARRAY(SELECT done_at FROM old)), unnest(ARRAY(SELECT pos FROM old)))) IS TRUE
+  AND ($1::bigint IS NOT NULL OR ` + costlySQL + `)`
 
 const purgeableSQL = `
 -- From the old end of done's primary key.
 SELECT count(*) FROM (
-    SELECT FROM {done}
+    SELECT FROM {done}, ` + thousandSQL + `
     WHERE done_at <= statement_timestamp() - $1::bigint * interval '1 microsecond'
-    LIMIT $2::bigint) AS c`
+    ORDER BY done_at LIMIT $2::bigint) AS c`
 
 const claimPurgeSQL = `
 -- A relay that waited for the row finds it changed. A future time means that the clock was
@@ -869,12 +886,16 @@ const committedSQL = `
 -- It reads no table.
 SELECT 1 WHERE txid_status($1::bigint) = 'committed'`
 
+// ofRecordSQL ends a query for the record with the id n.id. It follows a condition on the consumer.
+const ofRecordSQL = `
+        AND message_id BETWEEN n.id AND n.id ORDER BY message_id LIMIT 1`
+
 const verifySQL = `
--- Selects a row if the witness holds. By the primary key, once for each id, whatever the statistics say.
+-- Selects a row if the witness holds. By the primary key, once for each id.
 SELECT 1 WHERE ($3::bigint = 0 OR EXISTS (SELECT FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint))
   AND NOT EXISTS (
     SELECT FROM unnest((SELECT $5::text[])) AS n (id)
-    WHERE (SELECT true FROM {inbox} WHERE consumer = $4::text AND message_id = n.id COLLATE "C" LIMIT 1) IS NULL)`
+    WHERE (SELECT true FROM {inbox}, ` + thousandSQL + ` WHERE consumer = $4::text` + ofRecordSQL + `) IS NULL)`
 
 const recordAfterSQL = `
 -- Under the lease, inserts the ids of the witness and then $6. A missing id of the witness returns 0.
@@ -887,29 +908,32 @@ RETURNING CASE WHEN message_id = ANY ($5::text[]) THEN 0 ELSE txid_current() END
 
 const recordedSQL = `
 -- By the primary key.
-SELECT EXISTS (SELECT FROM {inbox} WHERE consumer = $1::text AND message_id = $2::text)`
+SELECT (SELECT true FROM {inbox}, ` + thousandSQL + ` WHERE consumer = $1::text` + ofRecordSQL + `) IS NOT NULL
+FROM (SELECT $2::text) AS n (id)`
 
 const recordedAllSQL = `
--- By the primary key, once for each id, whatever the statistics say.
+-- By the primary key, once for each id.
 SELECT i.message_id FROM unnest($2::text[]) AS n (id),
-    LATERAL (SELECT message_id FROM {inbox} WHERE consumer = $1::text AND message_id = n.id COLLATE "C" LIMIT 1) AS i`
+    LATERAL (SELECT message_id FROM {inbox}, ` + thousandSQL + ` WHERE consumer = $1::text` + ofRecordSQL + `) AS i`
 
 const forgetSQL = `
--- By the primary key, once for each id, whatever the statistics say.
+-- By the primary key, once for each id.
 DELETE FROM {inbox}
 WHERE ctid = ANY (ARRAY(
     SELECT i.ctid FROM unnest($2::text[]) AS n (id),
-        LATERAL (SELECT ctid FROM {inbox} WHERE consumer = $1::text AND message_id = n.id COLLATE "C" LIMIT 1) AS i))`
+        LATERAL (SELECT ctid FROM {inbox}, ` + thousandSQL + ` WHERE consumer = $1::text` + ofRecordSQL + `) AS i))
+  AND ($1::text IS NOT NULL OR ` + costlySQL + `)`
 
 const purgeInboxSQL = `
 -- By inbox_recorded_at.
 DELETE FROM {inbox}
 WHERE ctid = ANY (ARRAY(
-    SELECT ctid FROM {inbox}
+    SELECT ctid FROM {inbox}, ` + thousandSQL + `
     WHERE recorded_at <= statement_timestamp() - $1::bigint * interval '1 microsecond'
     ORDER BY recorded_at
     LIMIT $2::bigint
-    FOR UPDATE SKIP LOCKED))`
+    FOR UPDATE SKIP LOCKED))
+  AND ($1::bigint IS NOT NULL OR ` + costlySQL + `)`
 
 const wakeSQL = `
 -- Once per wake-up and outside producers' transactions: every commit that
@@ -946,14 +970,14 @@ const viewDoneSQL = `
 -- Backwards along done's primary key.
 SELECT pos, (extract(epoch FROM statement_timestamp() - done_at) * 1000000)::bigint,
     (extract(epoch FROM done_at - created_at) * 1000000)::bigint, outcome = 'published' AND replay = 0
-FROM {done}
+FROM {done}, ` + thousandSQL + `
 ORDER BY done_at DESC, pos DESC
 LIMIT $1::bigint`
 
 const viewReasonsSQL = `
 -- Backwards along parked's primary key.
 SELECT state, topic, coalesce(reason, '')
-FROM {parked}
+FROM {parked}, ` + thousandSQL + `
 ORDER BY pos DESC
 LIMIT $1::bigint`
 
@@ -1242,17 +1266,17 @@ const sampleSeqSQL = `
 -- The highest seq in ready. No index orders parked by seq, so this reads its
 -- newest rows, and a few of each state in each lane by parked_due_at.
 SELECT greatest(
-    (SELECT max((SELECT r.seq FROM {ready} AS r WHERE r.lane = l.lane ORDER BY r.lane DESC, r.seq DESC LIMIT 1)) FROM {lane} AS l),
-    (SELECT max(seq) FROM (SELECT seq FROM {parked} ORDER BY pos DESC LIMIT 100) AS p),
+    (SELECT max((SELECT r.seq FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane ORDER BY r.lane DESC, r.seq DESC LIMIT 1)) FROM {lane} AS l),
+    (SELECT max(seq) FROM (SELECT seq FROM {parked}, ` + thousandSQL + ` ORDER BY pos DESC LIMIT 100) AS p),
     (SELECT max(p.seq) FROM {lane} AS l, (VALUES ('retry'), ('held'), ('dead')) AS s(state), LATERAL (
-        SELECT seq FROM {parked} WHERE lane = l.lane AND state = s.state ORDER BY available_at DESC LIMIT 4) AS p))`
+        SELECT seq FROM {parked}, ` + thousandSQL + ` WHERE lane = l.lane AND state = s.state ORDER BY available_at DESC LIMIT 4) AS p))`
 
 // highestSeqSQL returns the exact highest seq of all ready and parked messages. It scans the whole parked table.
 const highestSeqSQL = `SELECT greatest((` + sampleSeqSQL + `), (SELECT max(seq) FROM {parked}))`
 
 // highestDoneSQL selects a column's highest value among the newest done rows.
 func highestDoneSQL(column string) string {
-	return `SELECT max(n) FROM (SELECT ` + column + ` FROM {done} ORDER BY done_at DESC, pos DESC LIMIT 100) AS d(n)`
+	return `SELECT max(n) FROM (SELECT ` + column + ` FROM {done}, ` + thousandSQL + ` ORDER BY done_at DESC, pos DESC LIMIT 100) AS d(n)`
 }
 
 const renumberSQL = `
@@ -1284,6 +1308,7 @@ WHERE s.seqrelid = pg_get_serial_sequence($1::text, 'seq')::regclass`
 // constant.
 type statements struct {
 	poll, lastSeq, horizon, pending             string
+	oldestWriter, oldTransactions               string
 	claim, extend, release                      string
 	insert, insertMany, schedule                string
 	surfaceDue, surface, ready, readySmall, due string
@@ -1328,6 +1353,7 @@ func render(t dialect.Tables) statements {
 	f := func(text string) sqlstore.Filtered { return sqlstore.Split(text, x) }
 	return statements{
 		poll: x(pollSQL), lastSeq: x(lastSeqSQL), horizon: x(horizonSQL), pending: x(pendingSQL), claim: x(claimSQL), extend: x(extendSQL), release: x(releaseSQL),
+		oldestWriter: x(oldestWriterSQL), oldTransactions: x(oldTransactionsSQL),
 		insert: x(insertSQL), insertMany: x(insertManySQL), schedule: x(scheduleSQL),
 		surfaceDue: x(surfaceDueSQL), surface: x(surfaceSQL), ready: x(readySQL), readySmall: x(readySmallSQL), due: x(dueSQL),
 		settle: x(settleSQL), settleArchive: x(settleArchiveSQL),

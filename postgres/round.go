@@ -3,12 +3,8 @@ package postgres
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"slices"
 	"time"
-
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
@@ -50,11 +46,6 @@ CROSS JOIN LATERAL (
 // roundRows is the most rows per lane that readRoundSQL returns.
 const roundRows = 250
 
-// thousandSQL yields one row, but the planner estimates a thousand. Joined with a table, it
-// makes a sort look expensive, so ORDER BY uses an index even if the table is empty. The plan
-// may still be in use when the table is large.
-const thousandSQL = `generate_subscripts('{1}'::int[], 1)`
-
 // settleRoundWith settles the rows $5 to $7 under the leases $1 to $3.
 const settleRoundWith = `
 -- The fence locks and renews the newest versions of the lane rows before any other row
@@ -75,7 +66,7 @@ WITH fence AS (
       AND (lane = ANY (ARRAY(SELECT lane FROM fence))) IS TRUE
       AND ((lane, seq, id) IN (SELECT unnest((SELECT $5::int[])), unnest((SELECT $6::bigint[])), unnest((SELECT $7::uuid[])))) IS TRUE`
 
-// settledSQL is the last part of the statement that settles a round. If a network failure cuts off the client before
+// settledSQL is the last part of each statement that settles ready rows. If a network failure cuts off the client before
 // the commit, the server must not keep the lanes locked.
 const settledSQL = `
 SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL`
@@ -191,26 +182,4 @@ func (s *store) settleLanes(ctx context.Context, db dialect.DB, text string, arg
 		return true, guard(ctx, tx)
 	})
 	return settled, err
-}
-
-const noScanSQL = `SELECT set_config('enable_seqscan', 'off', true)`
-
-// byIndex runs a statement without table scans and returns the numbers that it selects. Query plans are cached, so a
-// plan made for a small table would scan a whole backlog until the next ANALYZE. No way of writing a DELETE prevents
-// that, so byIndex sends a planner setting in the same round trip.
-func byIndex(ctx context.Context, db querier, text string, args ...any) (list []int, err error) {
-	if pool, ok := db.(*sql.DB); ok && isPgx(pool) {
-		var batch pgx.Batch
-		batch.Queue(toPrimary(noScanSQL))
-		batch.Queue(toPrimary(text), portable(args)...).Query(func(rows pgx.Rows) (err error) {
-			list, err = pgx.CollectRows(rows, pgx.RowTo[int])
-			return err
-		})
-		err = withConn(ctx, pool, func(conn *pgx.Conn) error { return conn.SendBatch(ctx, &batch).Close() })
-		// Repeating a settlement is harmless, and database/sql replaces a dead connection.
-		if !errors.Is(err, errFallback) && !pgconn.SafeToRetry(err) {
-			return list, ended(ctx, hint(err))
-		}
-	}
-	return query(ctx, db, sqlstore.One[int], text, args...)
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"math"
@@ -20,11 +21,16 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 	defer func() { err = settleError(err) }()
 	guard := optional.GuardOf(ctx)
 	others := len(t.PublishedParked) + len(t.Hold) + len(t.Failed) + len(t.FailedParked) + len(t.Expired) + len(t.ExpiredParked)
+	text, args := s.settleStatement(lease, ttl, t)
 	if others == 0 && guard == nil {
-		return s.settlePublished(ctx, s.on(db), lease, ttl, t)
+		lanes, err := byIndex(ctx, s.on(db), text, args...)
+		return len(lanes) > 0 && err == nil, err
 	}
 	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		ok, err := s.settlePublished(ctx, tx, lease, ttl, t)
+		if err := run(ctx, tx, noScanSQL); err != nil {
+			return false, err
+		}
+		ok, err := query1(ctx, tx, []any{new(int)}, text, args...)
 		if err != nil || !ok {
 			return false, err
 		}
@@ -40,9 +46,9 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 	})
 }
 
-// settlePublished runs the fence and settles the published ready rows.
-func (s *store) settlePublished(ctx context.Context, on querier, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (ok bool, err error) {
-	text := s.sql.settle
+// settleStatement returns the statement that runs the fence and settles the published ready rows.
+func (s *store) settleStatement(lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (text string, args []any) {
+	text = s.sql.settle
 	if t.Archive {
 		text = s.sql.settleArchive
 	}
@@ -51,10 +57,7 @@ func (s *store) settlePublished(ctx context.Context, on querier, lease dialect.L
 	if place := named[0].([]int64); len(place) > 0 {
 		least, greatest = slices.Min(place), slices.Max(place)
 	}
-	var idle string
-	_, err = query1(ctx, on, []any{&ok, &idle}, text,
-		lease.Lane, lease.Owner, lease.Epoch, sqlstore.Micros(ttl), named[0], named[1], least, greatest)
-	return ok && err == nil, err
+	return text, []any{lease.Lane, lease.Owner, lease.Epoch, sqlstore.Micros(ttl), named[0], named[1], least, greatest}
 }
 
 // settleParked changes the parked rows and then updates their keys' heads.
@@ -88,7 +91,7 @@ func (s *store) settleParked(ctx context.Context, tx *sql.Tx, lane int, t dialec
 	return s.promote(ctx, tx, lane, keys)
 }
 
-// promote makes the first row of each key its head. The caller holds the lane row's lock.
+// promote makes the first row of each key its head. The caller holds the lane row's lock, and has run noScanSQL.
 func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
 	if len(keys) == 0 {
 		return nil
@@ -107,7 +110,7 @@ func refs(list []dialect.Ref) []any {
 	return []any{place, id}
 }
 
-// failures returns one array per column.
+// failures returns one array per column, sorted by place.
 func failures(list []dialect.Failure) []any {
 	var (
 		row, delay     []int64
@@ -116,7 +119,8 @@ func failures(list []dialect.Failure) []any {
 		dead, blocking []bool
 		reason         []string
 	)
-	for _, f := range list {
+	byPlace := func(a, b dialect.Failure) int { return cmp.Compare(a.Place, b.Place) }
+	for _, f := range slices.SortedFunc(slices.Values(list), byPlace) {
 		row = append(row, f.Place)
 		id = append(id, pgtype.UUID{Bytes: f.ID, Valid: true})
 		attempts = append(attempts, int32(min(f.Attempts, math.MaxInt32))) //nolint:gosec // bounded

@@ -28,6 +28,8 @@ type store struct {
 	direct atomic.Bool
 	// summing is how many more calls of Ready will expect large rows and use the query that sums their sizes.
 	summing atomic.Int64
+	// stall notices when an old transaction keeps horizons from being reached.
+	stall stall
 }
 
 var (

@@ -16,7 +16,7 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 		return 0, ok && err == nil, err
 	}
 	ok, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		if _, err := exec(ctx, tx, surfaceTimeoutSQL); err != nil {
+		if _, err := exec(ctx, tx, surfaceSettingsSQL); err != nil {
 			return false, err
 		}
 		var held bool

@@ -22,17 +22,22 @@ SELECT n.nspname::text FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespac
 WHERE c.relname = $1::text::name AND c.relkind = 'r'`
 
 // watchSettingsSQL applies the watch's settings to the session or, if $1 is true, to the transaction. It forces index
-// scans, because plans made for empty tables stay cached. Heartbeats need not wait for the disk.
+// scans, because plans made for empty tables stay cached. Heartbeats need not wait for the disk. PostgreSQL 12 has no incremental sort.
 const watchSettingsSQL = `
 SELECT set_config(name, value, $1::boolean) FROM (VALUES
     ('lock_timeout', '20ms'), ('statement_timeout', '500ms'), ('default_transaction_isolation', 'read committed'),
     ('jit', 'off'), ('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('max_parallel_workers_per_gather', '0'),
-    ('synchronous_commit', 'off')) AS s (name, value)`
+    ('enable_sort', 'off'), ('enable_incremental_sort', 'off'), ('synchronous_commit', 'off')) AS s (name, value)
+WHERE current_setting(name, true) IS NOT NULL`
 
 // watchOneSQL checks one outbox for work. It is a format that takes the outbox's index and its list of lanes.
 const watchOneSQL = `(%d,
     (SELECT lane FROM {ready} ORDER BY lane DESC, seq DESC LIMIT 1) IS NOT NULL
-    OR EXISTS (SELECT FROM {parked} WHERE lane IN (%s) AND state IN ('retry', 'scheduled') AND available_at <= statement_timestamp()))`
+    OR (SELECT true FROM {parked} WHERE state = 'retry' AND ` + watchDueSQL + `) IS NOT NULL
+    OR (SELECT true FROM {parked} WHERE state = 'scheduled' AND ` + watchDueSQL + `) IS NOT NULL)`
+
+// watchDueSQL selects a row that is due. Only parked_due_at has its order.
+const watchDueSQL = `lane IN (%[2]s) AND available_at <= statement_timestamp() ORDER BY lane, available_at LIMIT 1`
 
 // watchLockedSQL times out if a table lock blocks reads, and returns a row for each lock that blocks only writes.
 const watchLockedSQL = `

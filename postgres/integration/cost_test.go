@@ -3,7 +3,6 @@ package integration_test
 import (
 	"encoding/json"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -40,7 +39,6 @@ func TestPlans(t *testing.T) {
 			"expireParked":         `1, ` + many("1") + `, ` + many(anID),
 			"horizon":              `'{0, 0, 0, 0}', 1`,
 			"viewContent":          `'` + anID + `', true`,
-			"sampleSeq":            ``,
 			"pending":              `'me'`,
 			"surfaceDue":           `1, 'me', 1`,
 			"surface":              `1, 'me', 1, 100, '', ''`,
@@ -151,16 +149,5 @@ func many(element string) string {
 	return "'{" + strings.Repeat(element+",", 999) + element + "}'"
 }
 
-// statement returns a statement by name. The store keeps sampleSeq only as part of a larger statement, so it is read
-// from the source file.
-func (f *fixture) statement(name string) string {
-	if name != "sampleSeq" {
-		return peek.Statement(f.Store, name)
-	}
-	source, err := os.ReadFile("../queries.go")
-	f.OK(err)
-	_, text, found := strings.Cut(string(source), "sampleSeqSQL = `")
-	f.Is("queries.go has sampleSeqSQL", found, true)
-	text, _, _ = strings.Cut(text, "`")
-	return f.SQL(text)
-}
+// statement returns a statement by name.
+func (f *fixture) statement(name string) string { return peek.Statement(f.Store, name) }

@@ -323,38 +323,44 @@ CREATE TABLE IF NOT EXISTS "Odd ""x"""."order_control" (
 UPDATE "Odd ""x"""."order_meta" SET step = 7;
 
 -- poll --
-SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'retry'
+SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL
-    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'scheduled'
+    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL), l.owner <> ''
 FROM "Odd ""x"""."order_lane" AS l
 WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
-  AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane AND r.seq >
+  AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
             CASE WHEN $4::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
+    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
-    OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'retry'
+    OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL
-    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'scheduled'
+    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL))
 ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'epoch' END, l.lane
 LIMIT (SELECT $2::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
 
 -- lastSeq --
-SELECT coalesce(pg_sequence_last_value(pg_get_serial_sequence($1::text, 'seq')::regclass), 0), (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))
+SELECT coalesce((
+    SELECT pg_sequence_last_value(seqrelid) FROM pg_catalog.pg_sequence
+    WHERE seqrelid = (SELECT pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass) AND seqcache = 1), 0), (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
+    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))
 
 -- horizon --
 SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))), o.seq
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
+    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0)), o.seq
 FROM (SELECT txid_snapshot_xmin(txid_current_snapshot()) AS xmin, txid_snapshot_xmax(txid_current_snapshot()) AS xmax) AS s,
-    (SELECT coalesce(min((SELECT r.seq FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane AND r.seq >
+    (SELECT coalesce(min((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
             CASE WHEN $2::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
+    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane, r.seq LIMIT 1)), 0) AS seq
      FROM "Odd ""x"""."order_lane" AS l) AS o
 WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)
@@ -362,17 +368,48 @@ WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)
 -- pending --
 SELECT
     coalesce(bool_or(
-        (SELECT r.seq FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane
+        (SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane
          ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
-     OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'retry'
-           AND p.available_at <= statement_timestamp()
-         ORDER BY p.available_at LIMIT 1) IS NOT NULL
-     OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'scheduled'
-           AND p.available_at <= statement_timestamp()
-         ORDER BY p.available_at LIMIT 1) IS NOT NULL), false) AS work,
+     OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
+          AND p.available_at <= statement_timestamp()
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL
+    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
+          AND p.available_at <= statement_timestamp()
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL)), false) AS work,
     coalesce(bool_or(l.lease_until > statement_timestamp() AND l.owner NOT IN ('', $1::text)), false) AS held
 FROM "Odd ""x"""."order_lane" AS l
 WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)
+
+-- oldestWriter --
+WITH locks AS MATERIALIZED (
+    SELECT virtualtransaction, transactionid, database, relation, mode FROM pg_catalog.pg_locks
+    WHERE granted AND mode IN ('ExclusiveLock', 'RowExclusiveLock')
+)
+SELECT (
+    SELECT transactionid::text::bigint FROM locks
+    WHERE transactionid IS NOT NULL AND virtualtransaction = ANY (ARRAY(
+        SELECT virtualtransaction FROM locks
+        WHERE relation = (SELECT pg_typeof(NULL::"Odd ""x"""."order")::text::regclass)
+          AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())))
+    ORDER BY age(locks.transactionid) DESC LIMIT 1), (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
+    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))
+
+-- oldTransactions --
+SELECT t.id::text::bigint, t.name, t.remedy
+FROM (
+    SELECT backend_xid, xact_start, format('the transaction of process %s (user %s, application "%s")', pid, usename, application_name),
+        format('SELECT pg_terminate_backend(%s)', pid)
+    FROM pg_catalog.pg_stat_activity WHERE backend_xid IS NOT NULL
+    UNION ALL
+    SELECT transaction, prepared, format('a prepared transaction of user %s', owner), format('ROLLBACK PREPARED %L', gid)
+    FROM pg_catalog.pg_prepared_xacts
+) AS t (id, began, name, remedy)
+WHERE coalesce(t.began < statement_timestamp() - interval '10 seconds', age(t.id) > (
+    SELECT age(d.xmin) FROM "Odd ""x"""."order_done" AS d, generate_subscripts('{1}'::int[], 1)
+    WHERE d.done_at BETWEEN statement_timestamp() - interval '1 hour' AND statement_timestamp() - interval '10 seconds'
+    ORDER BY d.done_at DESC LIMIT 1))
+ORDER BY age(t.id) DESC
 
 -- claim --
 UPDATE "Odd ""x"""."order_lane"
@@ -417,7 +454,7 @@ ORDER BY m.place
 -- surfaceDue --
 SELECT
     EXISTS (SELECT FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint),
-    (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = $1::int AND p.state = 'scheduled'
+    (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = $1::int AND p.state = 'scheduled'
         AND p.available_at <= statement_timestamp() ORDER BY p.available_at LIMIT 1) IS NOT NULL
 WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)
 
@@ -427,7 +464,7 @@ WITH fence AS MATERIALIZED (
 ), due AS (
     DELETE FROM "Odd ""x"""."order_parked"
     WHERE pos = ANY (ARRAY(
-        SELECT p.pos FROM "Odd ""x"""."order_parked" AS p
+        SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
         WHERE p.lane = $1::int AND p.state = 'scheduled' AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at, p.pos LIMIT $4::bigint
         FOR UPDATE SKIP LOCKED))
@@ -458,18 +495,22 @@ FROM (
             octet_length(headers) + CASE WHEN blocked THEN 0 ELSE coalesce(octet_length(payload), 0) END AS size
         FROM (
             SELECT m.*, CASE WHEN (
-        SELECT true FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = $1::int AND p.blocking
+        SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = $1::int AND p.blocking
         ORDER BY p.lane, p.key_hash, p.seq LIMIT 1) IS NULL
     THEN false
     ELSE (
-        SELECT true FROM "Odd ""x"""."order_parked" AS p
+        SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
         WHERE p.lane = m.lane AND p.key_hash = m.key_hash AND p.blocking
-        LIMIT 1) IS NOT NULL
+        ORDER BY p.seq LIMIT 1) IS NOT NULL
     END AS blocked
-            FROM (SELECT * FROM "Odd ""x"""."order" AS m
-    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN $2::bigint ELSE 0 END
-    ORDER BY m.lane, m.seq LIMIT (SELECT $7::bigint)) AS m
+            FROM (SELECT * FROM (
+        SELECT r.* FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
+        WHERE r.lane = (SELECT $1::int)
+          AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
+    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN $2::bigint ELSE 0 END)
+        ORDER BY r.seq LIMIT 200000) AS m
+    ORDER BY m.seq LIMIT (SELECT $7::bigint)) AS m
             WHERE (m.key_hash IN (SELECT unnest($6::bigint[]))) IS NOT TRUE
             ORDER BY m.seq
             LIMIT (SELECT $3::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
@@ -486,18 +527,22 @@ SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_typ
 FROM (
     SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small,
         CASE WHEN (
-        SELECT true FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = $1::int AND p.blocking
+        SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = $1::int AND p.blocking
         ORDER BY p.lane, p.key_hash, p.seq LIMIT 1) IS NULL
     THEN false
     ELSE (
-        SELECT true FROM "Odd ""x"""."order_parked" AS p
+        SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
         WHERE p.lane = m.lane AND p.key_hash = m.key_hash AND p.blocking
-        LIMIT 1) IS NOT NULL
+        ORDER BY p.seq LIMIT 1) IS NOT NULL
     END AS blocked
-    FROM "Odd ""x"""."order" AS m
-    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN $2::bigint ELSE 0 END
-    ORDER BY m.lane, m.seq
+    FROM (
+        SELECT r.* FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
+        WHERE r.lane = (SELECT $1::int)
+          AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
+    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN $2::bigint ELSE 0 END)
+        ORDER BY r.seq LIMIT 200000) AS m
+    ORDER BY m.seq
     LIMIT (SELECT $3::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
 ) AS b
 ORDER BY b.seq
@@ -519,20 +564,20 @@ WITH head AS MATERIALIZED (
         greatest(1, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking))) AS each
     FROM head
 ), behind AS MATERIALIZED (
-    SELECT q.pos, h.place, q.seq
+    SELECT q.pos, h.place, q.nth
     FROM head AS h
-    CROSS JOIN LATERAL (
-        SELECT p.pos, p.seq FROM "Odd ""x"""."order_parked" AS p
+    CROSS JOIN unnest(ARRAY(SELECT pos FROM (
+        SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
         WHERE p.lane = $1::int AND p.key_hash = h.key_hash AND p.state = 'held'
           AND p.seq < coalesce((
-            SELECT n.seq FROM "Odd ""x"""."order_parked" AS n
+            SELECT n.seq FROM "Odd ""x"""."order_parked" AS n, generate_subscripts('{1}'::int[], 1)
             WHERE n.lane = $1::int AND n.key_hash = h.key_hash AND n.blocking AND n.pos <> h.pos
             ORDER BY n.seq LIMIT 1), 9223372036854775807)
-        ORDER BY p.seq
+        ORDER BY p.seq LIMIT $2::bigint) AS held
         LIMIT (SELECT each FROM share)
-    ) AS q
+    )) WITH ORDINALITY AS q (pos, nth)
     WHERE h.blocking
-    ORDER BY h.place, q.seq
+    ORDER BY h.place, q.nth
     LIMIT (SELECT rest FROM share)
 )
 SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, age, pos, attempts, overdue, reason
@@ -548,9 +593,10 @@ FROM (
     FROM (
         SELECT pos, place, 0::bigint AS nth FROM head
         UNION ALL
-        SELECT pos, place, seq FROM behind
+        SELECT pos, place, nth FROM behind
     ) AS d
-    CROSS JOIN LATERAL (SELECT * FROM "Odd ""x"""."order_parked" AS f WHERE f.pos = d.pos LIMIT 1) AS p
+    CROSS JOIN LATERAL (
+        SELECT f.* FROM "Odd ""x"""."order_parked" AS f, generate_subscripts('{1}'::int[], 1) WHERE f.pos BETWEEN d.pos AND d.pos ORDER BY f.pos LIMIT 1) AS p
 ) AS r
 WHERE before < $3::bigint AND (SELECT (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
 ORDER BY place, nth
@@ -567,7 +613,7 @@ WITH fence AS (
       AND seq BETWEEN (SELECT $7::bigint) AND (SELECT $8::bigint)
       AND ((seq, id) IN (SELECT unnest($5::bigint[]), unnest($6::uuid[]))) IS TRUE
 )
-SELECT EXISTS (SELECT FROM fence), set_config('idle_in_transaction_session_timeout', '30s', true)
+SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL
 
 -- settleArchive --
 WITH fence AS (
@@ -586,7 +632,7 @@ WITH fence AS (
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
     FROM gone ORDER BY seq
 )
-SELECT EXISTS (SELECT FROM fence), set_config('idle_in_transaction_session_timeout', '30s', true)
+SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL
 
 -- readRound --
 SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
@@ -603,7 +649,8 @@ CROSS JOIN LATERAL (
         FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
         WHERE m.lane = l.lane
           AND m.seq > CASE WHEN $3::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
+    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
           AND (m.id = ANY (($5::uuid[])[width_bucket(m.seq - 1, $4::bigint[]) + 1 : width_bucket(m.seq, $4::bigint[])])) IS NOT TRUE
         ORDER BY m.seq LIMIT l.most
     ) AS r
@@ -656,7 +703,7 @@ SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_tim
 -- publishParked --
 WITH gone AS (
     DELETE FROM "Odd ""x"""."order_parked"
-    WHERE lane = $1::int AND pos = ANY (ARRAY(SELECT unnest($2::bigint[])))
+    WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING key_hash
 )
@@ -665,7 +712,7 @@ SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL
 -- publishParkedArchive --
 WITH gone AS (
     DELETE FROM "Odd ""x"""."order_parked"
-    WHERE lane = $1::int AND pos = ANY (ARRAY(SELECT unnest($2::bigint[])))
+    WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
 ), kept AS (
@@ -676,12 +723,9 @@ WITH gone AS (
 SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL
 
 -- fail --
-WITH failure AS MATERIALIZED (
-    SELECT seq, attempts, dead, delay, blocking, reason FROM unnest($2::bigint[], $4::int[], $5::bool[], $6::bigint[], $7::bool[], $8::text[])
-        AS f(seq, attempts, dead, delay, blocking, reason)
-), gone AS (
+WITH gone AS (
     DELETE FROM "Odd ""x"""."order"
-    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
+    WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
 ), kept AS (
@@ -691,7 +735,9 @@ WITH failure AS MATERIALIZED (
         f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
         CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
         CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
-    FROM gone AS g JOIN failure AS f ON f.seq = g.seq
+    FROM gone AS g, LATERAL (SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
+            ($7::bool[])[nth] AS blocking, ($8::text[])[nth] AS reason
+            FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
     ORDER BY g.seq
 )
 SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL
@@ -699,13 +745,15 @@ SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL
 -- failParked --
 WITH changed AS (
     UPDATE "Odd ""x"""."order_parked" AS p
-    SET attempts = f.attempts, reason = f.reason, blocking = f.blocking AND p.key_hash IS NOT NULL,
-        state = CASE WHEN f.dead THEN 'dead' ELSE 'retry' END, parked_at = clock_timestamp(),
-        available_at = CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
-    FROM unnest($2::bigint[], $3::uuid[], $4::int[], $5::bool[], $6::bigint[], $7::bool[], $8::text[])
-        AS f(pos, id, attempts, dead, delay, blocking, reason)
-    WHERE p.lane = $1::int AND p.pos = f.pos AND p.pos = ANY (ARRAY(SELECT unnest($2::bigint[])))
-      AND (p.id = f.id) IS TRUE
+    SET parked_at = clock_timestamp(), (attempts, reason, blocking, state, available_at) = (
+        SELECT f.attempts, f.reason, f.blocking AND p.key_hash IS NOT NULL,
+            CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+            CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
+        FROM (SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
+            ($7::bool[])[nth] AS blocking, ($8::text[])[nth] AS reason
+            FROM array_position($3::uuid[], p.id, width_bucket(p.pos - 1, $2::bigint[]) + 1) AS nth) AS f)
+    WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
+      AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING p.key_hash
 )
 SELECT DISTINCT key_hash FROM changed WHERE key_hash IS NOT NULL
@@ -713,7 +761,7 @@ SELECT DISTINCT key_hash FROM changed WHERE key_hash IS NOT NULL
 -- hold --
 WITH gone AS (
     DELETE FROM "Odd ""x"""."order"
-    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
+    WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
 ), kept AS (
@@ -728,29 +776,31 @@ WITH first AS MATERIALIZED (
     SELECT k.key_hash, b.seq AS blocking_seq, h.pos AS held_pos, h.seq AS held_seq
     FROM unnest($2::bigint[]) AS k(key_hash)
     LEFT JOIN LATERAL (
-        SELECT p.seq FROM "Odd ""x"""."order_parked" AS p
+        SELECT p.seq FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
         WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.blocking
         ORDER BY p.seq LIMIT 1) AS b ON true
     LEFT JOIN LATERAL (
-        SELECT p.pos, p.seq FROM "Odd ""x"""."order_parked" AS p
+        SELECT p.pos, p.seq FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
         WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.state = 'held'
         ORDER BY p.seq LIMIT 1) AS h ON true
 ), promoted AS (
     UPDATE "Odd ""x"""."order_parked" AS p
     SET state = 'retry', blocking = true, available_at = clock_timestamp()
-    FROM first AS f
-    WHERE p.pos = f.held_pos AND p.pos = ANY (ARRAY(SELECT held_pos FROM first))
-      AND (f.blocking_seq IS NULL OR f.held_seq < f.blocking_seq)
+    WHERE p.pos = ANY (ARRAY(SELECT f.held_pos FROM first AS f WHERE f.blocking_seq IS NULL OR f.held_seq < f.blocking_seq))
 )
 UPDATE "Odd ""x"""."order_parked" AS p
 SET state = 'held', blocking = false, available_at = NULL
-FROM first AS f
-WHERE p.lane = $1::int AND p.key_hash = f.key_hash AND p.key_hash = ANY (ARRAY(SELECT key_hash FROM first))
-  AND p.blocking AND p.state = 'retry' AND p.seq > least(f.blocking_seq, f.held_seq)
+WHERE p.pos = ANY (ARRAY(
+    SELECT b.pos FROM first AS f, LATERAL (
+        SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+        WHERE p.lane = $1::int AND p.key_hash = f.key_hash AND p.blocking AND (p.state = 'retry') IS TRUE
+          AND p.seq > least(f.blocking_seq, f.held_seq)
+        ORDER BY p.seq) AS b))
 
 -- stats --
 SELECT
-    (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l JOIN "Odd ""x"""."order" AS r ON r.lane = l.lane LIMIT $1::bigint) AS c),
+    (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l CROSS JOIN LATERAL (
+        SELECT FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane ORDER BY r.seq LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c),
     (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l CROSS JOIN LATERAL (
         SELECT FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
         ORDER BY p.available_at LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c),
@@ -763,15 +813,16 @@ SELECT
     (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l CROSS JOIN LATERAL (
         SELECT FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'dead'
         ORDER BY p.available_at LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c),
-    (SELECT count(*) FROM (
-        SELECT DISTINCT ON (p.lane, p.key_hash) p.lane FROM "Odd ""x"""."order_parked" AS p
-        WHERE p.blocking ORDER BY p.lane, p.key_hash LIMIT (SELECT $1::bigint)) AS c),
+    (SELECT count(*) FROM (SELECT FROM (
+        SELECT p.key_hash, lag(p.key_hash) OVER (ORDER BY p.lane, p.key_hash, p.seq ROWS CURRENT ROW) AS previous
+        FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.blocking) AS b
+        WHERE key_hash IS DISTINCT FROM previous LIMIT $1::bigint) AS c),
     (SELECT coalesce((extract(epoch FROM statement_timestamp() - min(o.since)) * 1000000)::bigint, 0)
      FROM "Odd ""x"""."order_lane" AS l
      CROSS JOIN LATERAL (
-        (SELECT r.ready_at AS since FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane ORDER BY r.lane, r.seq LIMIT 1)
+        (SELECT r.ready_at AS since FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane ORDER BY r.lane, r.seq LIMIT 1)
         UNION ALL
-        (SELECT p.available_at FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'retry'
+        (SELECT p.available_at FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
            AND p.available_at <= statement_timestamp()
          ORDER BY p.available_at LIMIT 1)) AS o),
     (SELECT count(*) FROM "Odd ""x"""."order_lane" WHERE owner <> '' AND lease_until > statement_timestamp()),
@@ -805,21 +856,22 @@ UPDATE "Odd ""x"""."order_parked" SET headers = $1::text, payload = $2::bytea WH
 
 -- purge --
 WITH old AS MATERIALIZED (
-    SELECT ctid, done_at, pos FROM "Odd ""x"""."order_done"
+    SELECT ctid, done_at, pos FROM "Odd ""x"""."order_done", generate_subscripts('{1}'::int[], 1)
     WHERE done_at <= statement_timestamp() - $1::bigint * interval '1 microsecond'
     ORDER BY done_at, pos
     LIMIT $2::bigint
     FOR UPDATE SKIP LOCKED
 )
 DELETE FROM "Odd ""x"""."order_done" AS d
-USING old AS o
-WHERE d.ctid = ANY (ARRAY(SELECT ctid FROM old)) AND d.done_at = o.done_at AND d.pos = o.pos
+WHERE d.ctid = ANY (ARRAY(SELECT ctid FROM old))
+  AND ((d.done_at, d.pos) IN (SELECT unnest(ARRAY(SELECT done_at FROM old)), unnest(ARRAY(SELECT pos FROM old)))) IS TRUE
+  AND ($1::bigint IS NOT NULL OR (SELECT count(*) FROM generate_series(1, 4000000)) = 0)
 
 -- purgeable --
 SELECT count(*) FROM (
-    SELECT FROM "Odd ""x"""."order_done"
+    SELECT FROM "Odd ""x"""."order_done", generate_subscripts('{1}'::int[], 1)
     WHERE done_at <= statement_timestamp() - $1::bigint * interval '1 microsecond'
-    LIMIT $2::bigint) AS c
+    ORDER BY done_at LIMIT $2::bigint) AS c
 
 -- claimPurge --
 UPDATE "Odd ""x"""."order_meta" SET purge_at = clock_timestamp()
@@ -836,22 +888,26 @@ ON CONFLICT (consumer, message_id) DO NOTHING
 RETURNING message_id, txid_current()
 
 -- recorded --
-SELECT EXISTS (SELECT FROM "Odd ""x"""."order_inbox" WHERE consumer = $1::text AND message_id = $2::text)
+SELECT (SELECT true FROM "Odd ""x"""."order_inbox", generate_subscripts('{1}'::int[], 1) WHERE consumer = $1::text
+        AND message_id BETWEEN n.id AND n.id ORDER BY message_id LIMIT 1) IS NOT NULL
+FROM (SELECT $2::text) AS n (id)
 
 -- purgeInbox --
 DELETE FROM "Odd ""x"""."order_inbox"
 WHERE ctid = ANY (ARRAY(
-    SELECT ctid FROM "Odd ""x"""."order_inbox"
+    SELECT ctid FROM "Odd ""x"""."order_inbox", generate_subscripts('{1}'::int[], 1)
     WHERE recorded_at <= statement_timestamp() - $1::bigint * interval '1 microsecond'
     ORDER BY recorded_at
     LIMIT $2::bigint
     FOR UPDATE SKIP LOCKED))
+  AND ($1::bigint IS NOT NULL OR (SELECT count(*) FROM generate_series(1, 4000000)) = 0)
 
 -- verify --
 SELECT 1 WHERE ($3::bigint = 0 OR EXISTS (SELECT FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint))
   AND NOT EXISTS (
     SELECT FROM unnest((SELECT $5::text[])) AS n (id)
-    WHERE (SELECT true FROM "Odd ""x"""."order_inbox" WHERE consumer = $4::text AND message_id = n.id COLLATE "C" LIMIT 1) IS NULL)
+    WHERE (SELECT true FROM "Odd ""x"""."order_inbox", generate_subscripts('{1}'::int[], 1) WHERE consumer = $4::text
+        AND message_id BETWEEN n.id AND n.id ORDER BY message_id LIMIT 1) IS NULL)
 
 -- recordAfter --
 INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id)
@@ -862,13 +918,16 @@ RETURNING CASE WHEN message_id = ANY ($5::text[]) THEN 0 ELSE txid_current() END
 
 -- recordedAll --
 SELECT i.message_id FROM unnest($2::text[]) AS n (id),
-    LATERAL (SELECT message_id FROM "Odd ""x"""."order_inbox" WHERE consumer = $1::text AND message_id = n.id COLLATE "C" LIMIT 1) AS i
+    LATERAL (SELECT message_id FROM "Odd ""x"""."order_inbox", generate_subscripts('{1}'::int[], 1) WHERE consumer = $1::text
+        AND message_id BETWEEN n.id AND n.id ORDER BY message_id LIMIT 1) AS i
 
 -- forget --
 DELETE FROM "Odd ""x"""."order_inbox"
 WHERE ctid = ANY (ARRAY(
     SELECT i.ctid FROM unnest($2::text[]) AS n (id),
-        LATERAL (SELECT ctid FROM "Odd ""x"""."order_inbox" WHERE consumer = $1::text AND message_id = n.id COLLATE "C" LIMIT 1) AS i))
+        LATERAL (SELECT ctid FROM "Odd ""x"""."order_inbox", generate_subscripts('{1}'::int[], 1) WHERE consumer = $1::text
+        AND message_id BETWEEN n.id AND n.id ORDER BY message_id LIMIT 1) AS i))
+  AND ($1::text IS NOT NULL OR (SELECT count(*) FROM generate_series(1, 4000000)) = 0)
 
 -- recordTracked --
 INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id) VALUES ($1::text, $2::text)
@@ -899,18 +958,19 @@ ORDER BY m.place
 
 -- reviseGiven --
 WITH last AS (
-    SELECT n.place, n.messages, n.first, r.key_hash, r.key, r.revision
-    FROM unnest($12::bigint[], $13::text[], $14::bigint[], $15::bigint[]) WITH ORDINALITY AS n(key_hash, key, messages, first, place)
-    JOIN "Odd ""x"""."order_revision" AS r ON r.key_hash = n.key_hash AND r.key = n.key
-    ORDER BY n.place
-    FOR UPDATE OF r
+    SELECT n.messages, n.first, r.key_hash, r.key, r.revision
+    FROM unnest($12::bigint[], $13::text[], $14::bigint[], $15::bigint[]) AS n(key_hash, key, messages, first)
+    CROSS JOIN LATERAL (
+        SELECT key_hash, key, revision FROM "Odd ""x"""."order_revision", generate_subscripts('{1}'::int[], 1)
+        WHERE key_hash = n.key_hash AND key BETWEEN n.key AND n.key
+        ORDER BY key LIMIT 1 FOR UPDATE) AS r
 ), fits AS (
     SELECT count(*) FROM last
     HAVING count(*) = cardinality($12::bigint[]) AND bool_and(first IN (0, revision + 1))
 ), k AS (
-    UPDATE "Odd ""x"""."order_revision" AS r SET revision = l.revision + l.messages
-    FROM last AS l
-    WHERE r.key_hash = l.key_hash AND r.key = l.key AND EXISTS (SELECT FROM fits)
+    INSERT INTO "Odd ""x"""."order_revision" AS r (key_hash, key, revision)
+    SELECT key_hash, key, revision + messages FROM last WHERE EXISTS (SELECT FROM fits)
+    ON CONFLICT (key_hash, key) DO UPDATE SET revision = excluded.revision
     RETURNING r.key_hash, r.key, r.revision
 )
 INSERT INTO "Odd ""x"""."order" (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
@@ -927,7 +987,9 @@ ORDER BY n.place
 ON CONFLICT (key_hash, key) DO UPDATE SET revision = 0 WHERE false
 
 -- lastRevision --
-SELECT revision FROM "Odd ""x"""."order_revision" WHERE key_hash = $1::bigint AND key = $2::text
+SELECT revision FROM "Odd ""x"""."order_revision", generate_subscripts('{1}'::int[], 1)
+WHERE key_hash = $1::bigint AND key BETWEEN $2::text AND $2::text
+ORDER BY key LIMIT 1
 
 -- unseen --
 INSERT INTO "Odd ""x"""."order_revision" (key_hash, key, revision)
@@ -941,12 +1003,13 @@ ORDER BY done_at DESC LIMIT 1
 
 -- advance --
 WITH last AS (
-    SELECT revision FROM "Odd ""x"""."order_progress"
-    WHERE consumer = $1::text AND key_hash = $2::bigint AND key = $3::text
-    FOR UPDATE
+SELECT revision FROM "Odd ""x"""."order_progress", generate_subscripts('{1}'::int[], 1)
+WHERE consumer = $1::text AND key_hash = $2::bigint AND key BETWEEN $3::text AND $3::text
+ORDER BY key LIMIT 1 FOR UPDATE
 ), next AS (
-    UPDATE "Odd ""x"""."order_progress" AS p SET revision = $4::bigint FROM last
-    WHERE p.consumer = $1::text AND p.key_hash = $2::bigint AND p.key = $3::text AND last.revision = $4::bigint - 1
+    INSERT INTO "Odd ""x"""."order_progress" (consumer, key_hash, key, revision)
+    SELECT $1::text, $2::bigint, $3::text, $4::bigint FROM last WHERE last.revision = $4::bigint - 1
+    ON CONFLICT (consumer, key_hash, key) DO UPDATE SET revision = excluded.revision
 )
 SELECT revision FROM last
 
@@ -955,7 +1018,9 @@ INSERT INTO "Odd ""x"""."order_progress" (consumer, key_hash, key, revision) VAL
 ON CONFLICT (consumer, key_hash, key) DO NOTHING
 
 -- progress --
-SELECT revision FROM "Odd ""x"""."order_progress" WHERE consumer = $1::text AND key_hash = $2::bigint AND key = $3::text
+SELECT revision FROM "Odd ""x"""."order_progress", generate_subscripts('{1}'::int[], 1)
+WHERE consumer = $1::text AND key_hash = $2::bigint AND key BETWEEN $3::text AND $3::text
+ORDER BY key LIMIT 1
 
 -- setProgress --
 INSERT INTO "Odd ""x"""."order_progress" (consumer, key_hash, key, revision) VALUES ($1::text, $2::bigint, $3::text, $4::bigint)
@@ -983,13 +1048,13 @@ ORDER BY lane
 -- viewDone --
 SELECT pos, (extract(epoch FROM statement_timestamp() - done_at) * 1000000)::bigint,
     (extract(epoch FROM done_at - created_at) * 1000000)::bigint, outcome = 'published' AND replay = 0
-FROM "Odd ""x"""."order_done"
+FROM "Odd ""x"""."order_done", generate_subscripts('{1}'::int[], 1)
 ORDER BY done_at DESC, pos DESC
 LIMIT $1::bigint
 
 -- viewReasons --
 SELECT state, topic, coalesce(reason, '')
-FROM "Odd ""x"""."order_parked"
+FROM "Odd ""x"""."order_parked", generate_subscripts('{1}'::int[], 1)
 ORDER BY pos DESC
 LIMIT $1::bigint
 
@@ -1170,22 +1235,23 @@ SELECT owner, report, greatest(0, extract(epoch FROM clock_timestamp() - seen_at
 
 -- pollStamped --
 (
-SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'retry'
+SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL
-    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'scheduled'
+    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL), l.owner <> ''
 FROM "Odd ""x"""."order_lane" AS l
 WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
-  AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane AND r.seq >
+  AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
             CASE WHEN $4::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
+    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
-    OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'retry'
+    OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL
-    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'scheduled'
+    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL))
 ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'epoch' END, l.lane
@@ -1194,12 +1260,13 @@ UNION ALL
 SELECT -1, coalesce(sum(number), 0)::bigint, false, false FROM "Odd ""x"""."order_control" WHERE kind = 'rule'
 
 -- cancel --
-DELETE FROM "Odd ""x"""."order_parked" WHERE id = $1::text::uuid AND state = 'scheduled'
+DELETE FROM "Odd ""x"""."order_parked" WHERE id = $1::text::uuid AND (state = 'scheduled') IS TRUE
+  AND ($1::text IS NOT NULL OR (SELECT count(*) FROM generate_series(1, 4000000)) = 0)
 
 -- expire --
 WITH gone AS (
     DELETE FROM "Odd ""x"""."order"
-    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
+    WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
 )
@@ -1210,7 +1277,7 @@ FROM gone ORDER BY seq
 -- expireParked --
 WITH gone AS (
     DELETE FROM "Odd ""x"""."order_parked"
-    WHERE lane = $1::int AND pos = ANY (ARRAY(SELECT unnest($2::bigint[])))
+    WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
 ), kept AS (

@@ -232,3 +232,16 @@ func TestWatchLeavesPooledSessionsAlone(t *testing.T) {
 		}
 	})
 }
+
+func TestStalePlansBehindPooler(t *testing.T) {
+	onEach(t, func(t *testing.T, f *storetest.Fixture) {
+		dsn := pooled(t, f.DSN)
+		for name, option := range map[string]string{"pgx": "", "pq": "&binary_parameters=yes#pq", "pgdriver": "#pgdriver"} {
+			t.Run(name, func(t *testing.T) {
+				g := pgtest.New(t, dsn+option) // a single client keeps its session, so it may prepare statements
+				g.Migrate()
+				pgtest.CheckStalePlans(g, pgtest.Past{})
+			})
+		}
+	})
+}

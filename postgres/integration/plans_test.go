@@ -1,0 +1,74 @@
+package integration_test
+
+import (
+	"database/sql"
+	"database/sql/driver"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/testing/pgtest"
+)
+
+func TestStalePlans(t *testing.T) {
+	for name, past := range map[string]pgtest.Past{"empty": {}, "few rows": {Rows: 3}, "empty pages": {Rows: 300, Deleted: true}} {
+		t.Run(name, func(t *testing.T) {
+			onEach(t, func(_ *testing.T, f *fixture) { pgtest.CheckStalePlans(&f.Fixture, past) })
+		})
+		t.Run(name+", generic", func(t *testing.T) {
+			onEach(t, func(_ *testing.T, f *fixture) {
+				f.DB = f.Single("plan_cache_mode", "force_generic_plan")
+				pgtest.CheckStalePlans(&f.Fixture, past, "Purge", "PurgeInbox", "Forget", "Cancel") // they need custom plans
+			})
+		})
+	}
+}
+
+// wrapped hides pgx's driver, as a tracing wrapper does. Its connections still cache statements.
+type wrapped struct{ driver.Connector }
+
+func (w wrapped) Driver() driver.Driver { return struct{ driver.Driver }{w.Connector.Driver()} }
+
+func TestStalePlansInWrappedPool(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		config, err := pgx.ParseConfig(f.DSN)
+		f.OK(err)
+		f.DB = sql.OpenDB(wrapped{stdlib.GetConnector(*config)})
+		defer f.DB.Close()
+		pgtest.CheckStalePlans(&f.Fixture, pgtest.Past{})
+	})
+}
+
+// A watch's plan for an empty table must not read the rows that are not due.
+func TestStalePlanOfWatch(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Exec(`ALTER TABLE {parked} SET (autovacuum_enabled = false)`)
+		f.Exec(`VACUUM ANALYZE {ready}, {parked}`)
+		session, err := f.Single().Conn(t.Context())
+		f.OK(err)
+		defer session.Close()
+		watch, err := engine.Dialect.(dialect.Watcher).Watch(t.Context(), session)
+		f.OK(err)
+		look := func() {
+			f.Await("a look within its time limit", func() bool {
+				_, err := watch.Look(t.Context(), []dialect.Tables{f.Tables})
+				return err == nil
+			})
+		}
+		look()
+		f.Exec(`INSERT INTO {parked} (lane, id, topic, type, available_at)
+			SELECT 1, {uuid}, 't', 'y', now() + n * interval '1 hour' FROM generate_series(1, 20000) AS n`)
+		f.ExecIn(session, `RESET enable_seqscan`) // for the meter; the plan is cached
+		var reads int64
+		f.Await("a count of the reads", func() bool {
+			reads, err = f.Store.(optional.Meter).Reads(t.Context(), session, "{parked}", look)
+			return err == nil
+		})
+		if reads > 40 {
+			t.Errorf("a look reads %d pages and rows, want a few for each lane", reads)
+		}
+	})
+}
