@@ -304,3 +304,23 @@ func TestReadAcrossAFailover(t *testing.T) {
 		}
 	})
 }
+
+// After the counter restarts, at most one poll misses the new messages, even if they reach the floor again.
+func TestRestartedCounter(t *testing.T) {
+	for _, messages := range []int{1, 100} {
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			m.OnHorizon = steady(m)
+			m.enqueue(t, o, make([]outbox.Message, 100)...)
+			b := &broker{}
+			stop := run(t, o, b, relay.Config{})
+			time.Sleep(10 * time.Second)
+			m.Mu.Lock()
+			m.Seq = 0
+			m.Mu.Unlock()
+			ids := m.enqueue(t, o, slices.Repeat([]outbox.Message{{Key: "after"}}, messages)...)
+			time.Sleep(1250 * time.Millisecond) // the longest wait for a poll
+			stop()
+			b.published(t, "after", ids)
+		})
+	}
+}

@@ -16,6 +16,7 @@ type poller struct {
 	immediate bool          // the next poll starts at once
 	running   bool
 	last      time.Time // when the last poll began
+	disproved int64     // the last result of Floors.Disproved
 	// offers are the free lanes with work, least recently served first.
 	offers []dialect.Candidate
 	// clean is true if the relay has been idle since before the last poll. checked is true if
@@ -64,6 +65,10 @@ func (d *driver) poll() {
 	d.claimOffers()
 	if d.saturated() {
 		p.notBefore = p.last.Add(min(d.cfg.PollMax, maxShortWait))
+	}
+	if n := d.relay.floors.Disproved(); n != p.disproved {
+		p.disproved = n
+		d.pollNow()
 	}
 	d.endIfDone()
 	if !d.pollDue() {

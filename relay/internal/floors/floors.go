@@ -22,6 +22,9 @@ const (
 	sweepEvery = 30 * time.Second
 	// After a horizon query, wait at least waitFactor times its duration.
 	waitFactor = 20
+	// overlap is how far below the floors a search begins. A counter that has restarted is either still below them, or
+	// has left new rows there.
+	overlap = 16
 )
 
 // Floors holds the floor of each lane.
@@ -30,6 +33,8 @@ type Floors struct {
 	server int64 // the server that the floors came from
 	sure   bool  // the last horizon's Sure field
 	resets int64 // counts resets, so that results from before a reset can be discarded
+	// disproved counts the horizons that showed the floors to be wrong.
+	disproved int64
 
 	// reached is a seq such that every transaction with a seq up to it has ended. pending is a horizon whose
 	// transactions may still be running; once they end, reached rises to its Newest.
@@ -65,6 +70,9 @@ func (f *Floors) Resume(now time.Time) {
 func (f *Floors) ForPoll() dialect.Floors {
 	return dialect.Floors{Lanes: slices.Clone(f.lanes), Server: f.server}
 }
+
+// Disproved returns how often the floors have turned out to be wrong. If it rises, the last poll may have missed messages.
+func (f *Floors) Disproved() int64 { return f.disproved }
 
 // Mark is the state of the floors before a read.
 type Mark struct {
@@ -106,6 +114,7 @@ func (f *Floors) Rise(m Mark, lane int, last int64) {
 type Query struct {
 	Above         dialect.Floors
 	sweep, follow bool
+	lowest        int64 // the lowest floor when the query began
 	began         time.Time
 	resets        int64
 }
@@ -127,7 +136,11 @@ func (f *Floors) Next(now time.Time, backlog bool) (q Query, ok bool) {
 		q.sweep = true
 	default:
 		q.Above = f.ForPoll()
+		for lane, floor := range f.lanes {
+			q.Above.Lanes[lane] = max(0, floor-overlap)
+		}
 	}
+	q.lowest = slices.Min(f.lanes)
 	f.querying = true
 	return q, true
 }
@@ -157,8 +170,13 @@ func (f *Floors) Done(now time.Time, q Query, h *dialect.Horizon) {
 }
 
 func (f *Floors) take(q Query, h *dialect.Horizon) {
-	lostCommits := h.Newest < f.reached || f.pending != nil && h.Newest < f.pending.Newest
-	if h.Server != f.server || lostCommits {
+	wentBack := h.Newest < f.reached || f.pending != nil && h.Newest < f.pending.Newest
+	rowBelow := h.Oldest > 0 && h.Oldest <= q.lowest
+	if wentBack || rowBelow {
+		f.disproved++
+	}
+	moreBelow := rowBelow && !q.sweep // only a sweep has seen the oldest row
+	if h.Server != f.server || wentBack || moreBelow {
 		f.Reset()
 		f.server = h.Server
 	}
