@@ -2,6 +2,8 @@ package integration_test
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,9 +12,24 @@ import (
 
 // TestCost counts the rows and index entries that each operation of a turn reads in large,
 // unanalyzed tables. None may scan a table or all rows of a key.
-func TestCost(t *testing.T) {
+func TestCost(t *testing.T) { testCost(t, false) }
+
+// InnoDB counts new rows in memory, but after a restart it believes the stored statistics.
+func TestCostWithEmptyStatistics(t *testing.T) {
+	// These read only an index, and then scan it.
+	testCost(t, true, "Stats", "Shelves", "Unshelve", "Discard")
+}
+
+// testCost does not judge the operations whose first word is in except.
+func testCost(t *testing.T, stale bool, except ...string) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		const rows = 4_000
+		if stale {
+			for _, table := range []string{"{ready}", "{parked}", "{done}", "{inbox}"} {
+				f.Exec(`ALTER TABLE ` + table + ` STATS_AUTO_RECALC = 0`)
+				f.Exec(`ANALYZE TABLE ` + table)
+			}
+		}
 		// Fill lane 1 with many ready rows, one key with many held rows, many other blocked keys, and many scheduled
 		// rows.
 		numbers := `(WITH RECURSIVE digit (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM digit WHERE n < 63)
@@ -35,6 +52,9 @@ func TestCost(t *testing.T) {
 		f.Exec(`INSERT INTO {done} (lane, seq, id, topic, type, content_type, headers, created_at, replay, attempts, outcome)
 			SELECT 1, n.n, `+id+`, 't', 'y', '', '', UTC_TIMESTAMP(6), 0, 1, 'published' FROM `+numbers, rows)
 		f.Exec(`INSERT INTO {inbox} (consumer, message_id) SELECT 'me', n.n FROM `+numbers, rows)
+		if stale {
+			f.Exec(`FLUSH TABLES {ready}, {parked}, {done}, {inbox}`)
+		}
 
 		// Use a single session, and read its counters before and after each operation.
 		db := f.Single()
@@ -130,7 +150,7 @@ func TestCost(t *testing.T) {
 			f.OK(c.run())
 			n := reads() - before - own
 			t.Logf("%s reads %d", c.name, n)
-			if n > c.most {
+			if n > c.most && !slices.Contains(except, strings.Fields(c.name)[0]) {
 				t.Errorf("%s reads %d rows and entries, want at most %d", c.name, n, c.most)
 			}
 		}
