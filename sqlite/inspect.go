@@ -22,6 +22,9 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 		if err := s.inspectSession(ctx, tx, &in); err != nil {
 			return err
 		}
+		if err := s.inspectStatistics(ctx, tx, &in); err != nil {
+			return err
+		}
 		return s.inspectSchema(ctx, tx, &in)
 	})
 	if err != nil {

@@ -19,7 +19,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 		p, err = s.plan(ctx, tx)
 		return err
 	})
-	if err != nil || !p.Repairs() && len(p.Steps) == 0 && !p.counter.behind() {
+	if err != nil || p.empty() {
 		return nil, cmp.Or(hint(err), p.Blocked)
 	}
 	err = s.write(ctx, db, func(tx *sql.Tx) (err error) {
@@ -53,8 +53,13 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 // A plan is what Migrate has to do.
 type plan struct {
 	diagnose.Work
-	counter  counter
-	idColumn bool
+	counter   counter
+	idColumn  bool
+	seemSmall []string // the tables with misleading statistics
+}
+
+func (p plan) empty() bool {
+	return !p.Repairs() && len(p.Steps) == 0 && !p.counter.behind() && len(p.seemSmall) == 0
 }
 
 func (s *store) plan(ctx context.Context, tx *sql.Tx) (p plan, err error) {
@@ -65,6 +70,9 @@ func (s *store) plan(ctx context.Context, tx *sql.Tx) (p plan, err error) {
 	p.idColumn = st.IDColumn
 	if err == nil && st.Usable() {
 		p.counter, err = s.counter(ctx, tx, allRows)
+	}
+	if err == nil && st.Usable() {
+		p.seemSmall, err = s.seemSmall(ctx, tx)
 	}
 	return p, err
 }
@@ -85,6 +93,9 @@ func (s *store) repair(ctx context.Context, tx *sql.Tx, p plan) (err error) {
 	}
 	if err == nil && p.counter.behind() {
 		err = s.raise(ctx, tx, p.counter)
+	}
+	if err == nil && len(p.seemSmall) > 0 {
+		err = dropStatistics(ctx, tx, p.seemSmall)
 	}
 	return err
 }
