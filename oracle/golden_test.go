@@ -166,7 +166,7 @@ func TestNamesAreFolded(t *testing.T) {
 		if !strings.HasPrefix(want[0], strings.ToUpper(want[0])) {
 			quoted = strings.TrimSuffix(want[0], `"`) + `_lane"`
 		}
-		if text := peek.Statement(store, "deleteReady"); !strings.Contains(text, "FROM "+want[0]+" WHERE") {
+		if text := peek.Statement(store, "deleteReady"); !strings.Contains(text, "FROM "+want[0]+" r WHERE") {
 			t.Errorf("prefix %s: got the statement %s, want the table name %s", prefix, text, want[0])
 		}
 		if text := peek.Statement(store, "claim"); !strings.Contains(text, "FROM "+quoted+" l") {
@@ -202,4 +202,17 @@ func TestBindRefuses(t *testing.T) {
 		"QuoteSchema": {Schema: `Odd "x"`, Prefix: "x", Lanes: 1},
 		"QuotePrefix": {Prefix: `"`, Lanes: 1},
 	})
+}
+
+// Statistics that were gathered on an empty table make any index, or none, look good enough.
+func TestFrequentStatementsNameTheirIndexes(t *testing.T) {
+	rare := regexp.MustCompile(`(?i)^(parked|edit|findReady|viewMessage|.*(requeue|discard|replay|headers|payload))`)
+	growing := regexp.MustCompile(`(?:FROM|JOIN|\*/|,) (?:"\w+"\.)?"OUTBOX(?:_PARKED|_DONE|_INBOX|_REVISION|_PROGRESS)?"\s(\w+)`)
+	for _, st := range everyStatement(bound(t, usual)) {
+		for _, use := range growing.FindAllStringSubmatch(st.Text, -1) {
+			if !rare.MatchString(st.Name) && !strings.Contains(st.Text, "("+use[1]+" (") {
+				t.Errorf("%s names no index for %s", st.Name, use[0])
+			}
+		}
+	}
 }

@@ -193,7 +193,7 @@ WHERE ROWNUM <= ?`
 
 // lockScheduledSQL locks the chosen rows by parked's primary key, skipping those that an open transaction has canceled.
 const lockScheduledSQL = `
-SELECT p.pos FROM {parked} p
+SELECT /*+ INDEX(p (pos)) */ p.pos FROM {parked} p
 WHERE p.pos IN ({list})
 FOR UPDATE SKIP LOCKED`
 
@@ -207,17 +207,17 @@ const (
 // surfaceSQL finds its row by parked's primary key.
 const surfaceSQL = `
 INSERT INTO {ready} (` + content + `)
-SELECT ` + parkedContent + `
+SELECT /*+ INDEX(p (pos)) */ ` + parkedContent + `
 FROM {parked} p
 WHERE p.pos = ?`
 
 // surfacedTwiceSQL finds its row by parked's primary key.
 const surfacedTwiceSQL = `
-UPDATE {parked} SET state = 4, available_at = NULL, reason = ? WHERE pos = ?`
+UPDATE /*+ INDEX(p (pos)) */ {parked} p SET state = 4, available_at = NULL, reason = ? WHERE pos = ?`
 
 // deleteParkedSQL finds its row by parked's primary key.
 const deleteParkedSQL = `
-DELETE FROM {parked} WHERE lane = ? AND pos = ? AND id = ?`
+DELETE /*+ INDEX(p (pos)) */ FROM {parked} p WHERE lane = ? AND pos = ? AND id = ?`
 
 // A read first chooses rows by size. One statement then reads all the data that the relay acts on.
 
@@ -309,7 +309,7 @@ WHERE ROWNUM <= ?`
 
 // readParkedSQL finds its rows by parked's primary key.
 const readParkedSQL = `
-SELECT ` + parkedColumns + `
+SELECT /*+ INDEX(p (pos)) */ ` + parkedColumns + `
 FROM {parked} p
 WHERE p.pos IN ({list})`
 
@@ -321,56 +321,56 @@ UPDATE {lane} SET lease_until = ` + later + `, served_at = ` + now + ` WHERE lan
 // The id distinguishes a row from one that has taken its place.
 
 const keysOfReadySQL = `
-SELECT r.seq, r.id, r.key_hash FROM {ready} r
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, r.id, r.key_hash FROM {ready} r
 WHERE r.lane = ? AND r.seq IN ({list})`
 
 const keysOfParkedSQL = `
-SELECT p.pos, p.id, p.key_hash FROM {parked} p
+SELECT /*+ INDEX(p (pos)) */ p.pos, p.id, p.key_hash FROM {parked} p
 WHERE p.lane = ? AND p.pos IN ({list})`
 
 const archiveReadySQL = `
 INSERT INTO {done} (seq, attempts, outcome, ` + content + `)
-SELECT r.seq, 1, 'published', ` + readyContent + `
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, 1, 'published', ` + readyContent + `
 FROM {ready} r
 WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
 
 const archiveParkedSQL = `
 INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
-SELECT p.seq, p.attempts + 1, 'published', p.reason, ` + parkedContent + `
+SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts + 1, 'published', p.reason, ` + parkedContent + `
 FROM {parked} p
 WHERE p.lane = ? AND p.pos = ? AND p.id = ?`
 
 const expireReadySQL = `
 INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
-SELECT r.seq, 0, 'discarded', ?, ` + readyContent + `
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, 0, 'discarded', ?, ` + readyContent + `
 FROM {ready} r
 WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
 
 const expireParkedSQL = `
 INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
-SELECT p.seq, p.attempts, 'discarded', ?, ` + parkedContent + `
+SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts, 'discarded', ?, ` + parkedContent + `
 FROM {parked} p
 WHERE p.lane = ? AND p.pos = ? AND p.id = ?`
 
 const failSQL = `
 INSERT INTO {parked} (attempts, reason, state, available_at, blocking, seq, ` + content + `)
-SELECT ?, ?, ?, ` + muchLater + `, CASE WHEN r.key_hash IS NULL THEN 0 ELSE ? END, r.seq, ` + readyContent + `
+SELECT /*+ INDEX(r (lane seq)) */ ?, ?, ?, ` + muchLater + `, CASE WHEN r.key_hash IS NULL THEN 0 ELSE ? END, r.seq, ` + readyContent + `
 FROM {ready} r
 WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
 
 const failParkedSQL = `
-UPDATE {parked}
+UPDATE /*+ INDEX(p (pos)) */ {parked} p
 SET attempts = ?, reason = ?, state = ?, parked_at = ` + now + `, available_at = ` + muchLater + `, blocking = CASE WHEN key_hash IS NULL THEN 0 ELSE ? END
 WHERE lane = ? AND pos = ? AND id = ?`
 
 const holdSQL = `
 INSERT INTO {parked} (state, seq, ` + content + `)
-SELECT 3, r.seq, ` + readyContent + `
+SELECT /*+ INDEX(r (lane seq)) */ 3, r.seq, ` + readyContent + `
 FROM {ready} r
 WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
 
 const deleteReadySQL = `
-DELETE FROM {ready} WHERE lane = ? AND seq = ? AND id = ?`
+DELETE /*+ INDEX(r (lane seq)) */ FROM {ready} r WHERE lane = ? AND seq = ? AND id = ?`
 
 // demoteSQL and promoteSQL, in this order, make the first row of a key its head again.
 // They run under the lane row's lock, in every transaction that changed parked rows of
@@ -391,7 +391,7 @@ WHERE b.blocking = 1 AND b.lane = ? AND b.key_hash = ? AND b.state = 2
 // one entry each of parked_key and parked_blocked. The subquery is uncorrelated, so it runs
 // once.
 const promoteSQL = `
-UPDATE {parked} h
+UPDATE /*+ INDEX(h (pos)) */ {parked} h
 SET h.state = 2, h.blocking = 1, h.available_at = ` + now + `
 WHERE h.pos = (SELECT /*+ INDEX(o (lane key_hash state seq)) */ MIN(o.pos) FROM {parked} o
          WHERE o.lane = ? AND o.key_hash = ? AND o.state = 3
@@ -412,7 +412,7 @@ const countRetries = `(SELECT /*+ LEADING(l) USE_NL(p) INDEX(p (state lane avail
 // to the limit. Ages are of the first ready row of each lane and of its first retry.
 const statsSQL = `
 SELECT
-    (SELECT COUNT(*) FROM {ready} r WHERE ROWNUM <= ?),
+    (SELECT /*+ INDEX(r (lane seq)) */ COUNT(*) FROM {ready} r WHERE ROWNUM <= ?),
     ` + countParked + `1),
     ` + countRetries + `< ` + firstShelf + `),
     ` + countParked + `3),
@@ -421,7 +421,7 @@ SELECT
         SELECT /*+ INDEX(p (blocking lane key_hash)) */ p.lane, p.key_hash FROM {parked} p
         WHERE p.blocking = 1 GROUP BY p.lane, p.key_hash) c
      WHERE ROWNUM <= ?),
-    (SELECT MAX({micros ` + now + ` - r.ready_at}) FROM {lane} l, {ready} r
+    (SELECT /*+ LEADING(l) USE_NL(r) INDEX(r (lane seq)) */ MAX({micros ` + now + ` - r.ready_at}) FROM {lane} l, {ready} r
      WHERE r.lane = l.lane AND r.seq = (SELECT /*+ NO_UNNEST INDEX(f (lane seq)) */ MIN(f.seq) FROM {ready} f WHERE f.lane = l.lane)),
     (SELECT MAX({micros ` + now + ` - c.due}) FROM (
         SELECT (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM {parked} p
@@ -508,7 +508,7 @@ UPDATE {parked} SET payload_empty = 0, headers = ?, payload = ? WHERE pos = ?`
 
 // requeueWaitingSQL also serves Unshelve.
 const requeueWaitingSQL = `
-UPDATE {parked} SET available_at = ` + now + ` WHERE pos = ?`
+UPDATE /*+ INDEX(p (pos)) */ {parked} p SET available_at = ` + now + ` WHERE pos = ?`
 
 const requeueUnplacedSQL = `
 UPDATE {parked} SET state = 1, available_at = ` + now + `, attempts = 0 WHERE pos = ?`
@@ -579,7 +579,7 @@ WHERE d.pos = ?`
 // limit would count rows before SKIP LOCKED skips them.
 const choosePurgeSQL = `
 SELECT c.settled, c.pos FROM (
-  SELECT {micros d.done_at - ` + epoch + `} AS settled, d.pos
+  SELECT /*+ INDEX(d (done_at pos)) */ {micros d.done_at - ` + epoch + `} AS settled, d.pos
   FROM {done} d
   WHERE d.done_at >= ` + instant + ` AND (d.done_at > ` + instant + ` OR d.pos > ?) AND d.done_at <= ` + ago + `
   ORDER BY d.done_at, d.pos
@@ -588,18 +588,18 @@ WHERE ROWNUM <= ?`
 
 // lockPurgeSQL locks the chosen rows by done_pos, skipping locked ones.
 const lockPurgeSQL = `
-SELECT d.pos FROM {done} d
+SELECT /*+ INDEX(d (pos)) */ d.pos FROM {done} d
 WHERE d.pos IN ({list})
 FOR UPDATE SKIP LOCKED`
 
 // purgeSQL runs under the locks that lockPurgeSQL takes.
 const purgeSQL = `
-DELETE FROM {done} WHERE pos = ?`
+DELETE /*+ INDEX(d (pos)) */ FROM {done} d WHERE pos = ?`
 
 // purgeableSQL counts from the old end of done's primary key.
 const purgeableSQL = `
 SELECT COUNT(*) FROM (
-  SELECT 1 AS old FROM {done} d WHERE d.done_at <= ` + ago + ` AND ROWNUM <= ?
+  SELECT /*+ INDEX(d (done_at pos)) */ 1 AS old FROM {done} d WHERE d.done_at <= ` + ago + ` AND ROWNUM <= ?
 ) c`
 
 // purgeDueSQL locks meta's row if a purge is due. After a wait for the lock, the last purge's time may be slightly in
@@ -620,15 +620,15 @@ UPDATE {meta} SET purge_at = ` + now + ` WHERE one = 1`
 const beginRevisionSQL = `
 INSERT INTO {revision} (key_hash, key, revision)
 SELECT ?, ?, 0 FROM DUAL
-WHERE NOT EXISTS (SELECT 1 FROM {revision} k WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL))`
+WHERE NOT EXISTS (SELECT /*+ INDEX(k (key_hash key)) */ 1 FROM {revision} k WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL))`
 
 // raiseRevisionSQL waits for another producer of the key until the context ends.
 const raiseRevisionSQL = `
-UPDATE {revision} SET revision = revision + ?
+UPDATE /*+ INDEX(k (key_hash key)) */ {revision} k SET revision = revision + ?
 WHERE key_hash = ? AND (key = ? OR key IS NULL AND ? IS NULL)`
 
 const lastRevisionSQL = `
-SELECT k.revision FROM {revision} k
+SELECT /*+ INDEX(k (key_hash key)) */ k.revision FROM {revision} k
 WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)` + waitForLock
 
 // reviseSQL is insertSQL for use after raiseRevisionSQL. The revision is the key's last one
@@ -636,25 +636,25 @@ WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)` + waitForLo
 const reviseSQL = `
 INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, revision, replay, payload_empty, headers, payload)
 VALUES (?, ?, ?, ?, ?, ?, ?,
-    (SELECT k.revision FROM {revision} k WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)) - ?,
+    (SELECT /*+ INDEX(k (key_hash key)) */ k.revision FROM {revision} k WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)) - ?,
     ?, ?, ?, ?)`
 
 // beginProgressSQL works like beginRevisionSQL.
 const beginProgressSQL = `
 INSERT INTO {progress} (consumer, key_hash, key, revision)
 SELECT ?, ?, ?, 0 FROM DUAL
-WHERE NOT EXISTS (SELECT 1 FROM {progress} k WHERE k.consumer = ? AND k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL))`
+WHERE NOT EXISTS (SELECT /*+ INDEX(k (consumer key_hash key)) */ 1 FROM {progress} k WHERE k.consumer = ? AND k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL))`
 
 const lastProgressSQL = `
-SELECT k.revision FROM {progress} k
+SELECT /*+ INDEX(k (consumer key_hash key)) */ k.revision FROM {progress} k
 WHERE k.consumer = ? AND k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)` + waitForLock
 
 const setProgressSQL = `
-UPDATE {progress} SET revision = ?
+UPDATE /*+ INDEX(k (consumer key_hash key)) */ {progress} k SET revision = ?
 WHERE consumer = ? AND key_hash = ? AND (key = ? OR key IS NULL AND ? IS NULL)`
 
 const progressSQL = `
-SELECT k.revision FROM {progress} k
+SELECT /*+ INDEX(k (consumer key_hash key)) */ k.revision FROM {progress} k
 WHERE k.consumer = ? AND k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)`
 
 // recordSQL waits for another transaction that has inserted the same primary key. A
@@ -675,7 +675,7 @@ INSERT INTO {inbox} (consumer, message_id) SELECT ?, ? FROM DUAL WHERE ` + witne
 
 // recordedSQL reads one entry of the primary key.
 const recordedSQL = `
-SELECT COUNT(*) FROM {inbox} i WHERE i.consumer = ? AND i.message_id = ?`
+SELECT /*+ INDEX(i (consumer message_id)) */ COUNT(*) FROM {inbox} i WHERE i.consumer = ? AND i.message_id = ?`
 
 // choosePurgeInboxSQL reads from the old end of inbox_recorded_at.
 const choosePurgeInboxSQL = `
@@ -688,13 +688,13 @@ WHERE ROWNUM <= ?`
 
 // lockPurgeInboxSQL locks the chosen rows by primary key, skipping locked ones.
 const lockPurgeInboxSQL = `
-SELECT i.consumer, i.message_id FROM {inbox} i
+SELECT /*+ INDEX(i (consumer message_id)) */ i.consumer, i.message_id FROM {inbox} i
 WHERE (i.consumer, i.message_id) IN ({list})
 FOR UPDATE SKIP LOCKED`
 
 // purgeInboxSQL runs under the locks that lockPurgeInboxSQL takes.
 const purgeInboxSQL = `
-DELETE FROM {inbox} WHERE consumer = ? AND message_id = ?`
+DELETE /*+ INDEX(i (consumer message_id)) */ FROM {inbox} i WHERE consumer = ? AND message_id = ?`
 
 // The audit log and the views.
 

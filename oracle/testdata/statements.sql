@@ -473,15 +473,15 @@ WHERE ROWNUM <= :2
 
 -- surface --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER" (lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
-SELECT p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.created_at, p.revision, p.replay, p.payload_empty, p.headers, p.payload
+SELECT /*+ INDEX(p (pos)) */ p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.created_at, p.revision, p.replay, p.payload_empty, p.headers, p.payload
 FROM "Odd x"."ORDER_PARKED" p
 WHERE p.pos = :1
 
 -- surfacedTwice --
-UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PARKED" SET state = 4, available_at = NULL, reason = :1 WHERE pos = :2
+UPDATE /*+ DISABLE_PARALLEL_DML INDEX(p (pos)) */ "Odd x"."ORDER_PARKED" p SET state = 4, available_at = NULL, reason = :1 WHERE pos = :2
 
 -- deleteParked --
-DELETE /*+ DISABLE_PARALLEL_DML */ FROM "Odd x"."ORDER_PARKED" WHERE lane = :1 AND pos = :2 AND id = :3
+DELETE /*+ DISABLE_PARALLEL_DML INDEX(p (pos)) */ FROM "Odd x"."ORDER_PARKED" p WHERE lane = :1 AND pos = :2 AND id = :3
 
 -- chooseReady --
 SELECT c.seq, c.weight FROM (
@@ -579,47 +579,47 @@ UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_LANE" SET lease_until = SYS_EX
 
 -- archiveReady --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_DONE" (seq, attempts, outcome, lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
-SELECT r.seq, 1, 'published', r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, 1, 'published', r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload
 FROM "Odd x"."ORDER" r
 WHERE r.lane = :1 AND r.seq = :2 AND r.id = :3
 
 -- archiveParked --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_DONE" (seq, attempts, outcome, reason, lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
-SELECT p.seq, p.attempts + 1, 'published', p.reason, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.created_at, p.revision, p.replay, p.payload_empty, p.headers, p.payload
+SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts + 1, 'published', p.reason, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.created_at, p.revision, p.replay, p.payload_empty, p.headers, p.payload
 FROM "Odd x"."ORDER_PARKED" p
 WHERE p.lane = :1 AND p.pos = :2 AND p.id = :3
 
 -- fail --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_PARKED" (attempts, reason, state, available_at, blocking, seq, lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
-SELECT :1, :2, :3, SYS_EXTRACT_UTC(SYSTIMESTAMP) + NUMTODSINTERVAL(:4 / 60000000, 'MINUTE'), CASE WHEN r.key_hash IS NULL THEN 0 ELSE :5 END, r.seq, r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload
+SELECT /*+ INDEX(r (lane seq)) */ :1, :2, :3, SYS_EXTRACT_UTC(SYSTIMESTAMP) + NUMTODSINTERVAL(:4 / 60000000, 'MINUTE'), CASE WHEN r.key_hash IS NULL THEN 0 ELSE :5 END, r.seq, r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload
 FROM "Odd x"."ORDER" r
 WHERE r.lane = :6 AND r.seq = :7 AND r.id = :8
 
 -- failParked --
-UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PARKED"
+UPDATE /*+ DISABLE_PARALLEL_DML INDEX(p (pos)) */ "Odd x"."ORDER_PARKED" p
 SET attempts = :1, reason = :2, state = :3, parked_at = SYS_EXTRACT_UTC(SYSTIMESTAMP), available_at = SYS_EXTRACT_UTC(SYSTIMESTAMP) + NUMTODSINTERVAL(:4 / 60000000, 'MINUTE'), blocking = CASE WHEN key_hash IS NULL THEN 0 ELSE :5 END
 WHERE lane = :6 AND pos = :7 AND id = :8
 
 -- hold --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_PARKED" (state, seq, lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
-SELECT 3, r.seq, r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload
+SELECT /*+ INDEX(r (lane seq)) */ 3, r.seq, r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload
 FROM "Odd x"."ORDER" r
 WHERE r.lane = :1 AND r.seq = :2 AND r.id = :3
 
 -- expireReady --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_DONE" (seq, attempts, outcome, reason, lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
-SELECT r.seq, 0, 'discarded', :1, r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, 0, 'discarded', :1, r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload
 FROM "Odd x"."ORDER" r
 WHERE r.lane = :2 AND r.seq = :3 AND r.id = :4
 
 -- expireParked --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_DONE" (seq, attempts, outcome, reason, lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
-SELECT p.seq, p.attempts, 'discarded', :1, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.created_at, p.revision, p.replay, p.payload_empty, p.headers, p.payload
+SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts, 'discarded', :1, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.created_at, p.revision, p.replay, p.payload_empty, p.headers, p.payload
 FROM "Odd x"."ORDER_PARKED" p
 WHERE p.lane = :2 AND p.pos = :3 AND p.id = :4
 
 -- deleteReady --
-DELETE /*+ DISABLE_PARALLEL_DML */ FROM "Odd x"."ORDER" WHERE lane = :1 AND seq = :2 AND id = :3
+DELETE /*+ DISABLE_PARALLEL_DML INDEX(r (lane seq)) */ FROM "Odd x"."ORDER" r WHERE lane = :1 AND seq = :2 AND id = :3
 
 -- demote --
 UPDATE /*+ DISABLE_PARALLEL_DML INDEX(b (blocking lane key_hash)) */ "Odd x"."ORDER_PARKED" b
@@ -631,7 +631,7 @@ WHERE b.blocking = 1 AND b.lane = :1 AND b.key_hash = :2 AND b.state = 2
          WHERE h.state = 3 AND h.lane = b.lane AND h.key_hash = b.key_hash AND h.seq < b.seq))
 
 -- promote --
-UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PARKED" h
+UPDATE /*+ DISABLE_PARALLEL_DML INDEX(h (pos)) */ "Odd x"."ORDER_PARKED" h
 SET h.state = 2, h.blocking = 1, h.available_at = SYS_EXTRACT_UTC(SYSTIMESTAMP)
 WHERE h.pos = (SELECT /*+ INDEX(o (lane key_hash state seq)) */ MIN(o.pos) FROM "Odd x"."ORDER_PARKED" o
          WHERE o.lane = :1 AND o.key_hash = :2 AND o.state = 3
@@ -642,7 +642,7 @@ WHERE h.pos = (SELECT /*+ INDEX(o (lane key_hash state seq)) */ MIN(o.pos) FROM 
 
 -- stats --
 SELECT
-    (SELECT COUNT(*) FROM "Odd x"."ORDER" r WHERE ROWNUM <= :1),
+    (SELECT /*+ INDEX(r (lane seq)) */ COUNT(*) FROM "Odd x"."ORDER" r WHERE ROWNUM <= :1),
     (SELECT /*+ INDEX(p (state lane available_at)) */ COUNT(*) FROM "Odd x"."ORDER_PARKED" p WHERE ROWNUM <= :2 AND p.state = 1),
     (SELECT /*+ LEADING(l) USE_NL(p) INDEX(p (state lane available_at)) */ COUNT(*) FROM "Odd x"."ORDER_LANE" l, "Odd x"."ORDER_PARKED" p
      WHERE ROWNUM <= :3 AND p.state = 2 AND p.lane = l.lane AND p.available_at < TIMESTAMP '2110-01-01 00:00:00'),
@@ -652,7 +652,7 @@ SELECT
         SELECT /*+ INDEX(p (blocking lane key_hash)) */ p.lane, p.key_hash FROM "Odd x"."ORDER_PARKED" p
         WHERE p.blocking = 1 GROUP BY p.lane, p.key_hash) c
      WHERE ROWNUM <= :6),
-    (SELECT MAX((EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.ready_at)) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.ready_at)) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.ready_at)) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.ready_at)) * 1000000))) FROM "Odd x"."ORDER_LANE" l, "Odd x"."ORDER" r
+    (SELECT /*+ LEADING(l) USE_NL(r) INDEX(r (lane seq)) */ MAX((EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.ready_at)) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.ready_at)) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.ready_at)) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.ready_at)) * 1000000))) FROM "Odd x"."ORDER_LANE" l, "Odd x"."ORDER" r
      WHERE r.lane = l.lane AND r.seq = (SELECT /*+ NO_UNNEST INDEX(f (lane seq)) */ MIN(f.seq) FROM "Odd x"."ORDER" f WHERE f.lane = l.lane)),
     (SELECT MAX((EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - c.due)) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - c.due)) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - c.due)) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - c.due)) * 1000000))) FROM (
         SELECT (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM "Odd x"."ORDER_PARKED" p
@@ -673,7 +673,7 @@ FOR UPDATE WAIT 10
 UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PARKED" SET payload_empty = 0, headers = :1, payload = :2 WHERE pos = :3
 
 -- requeueWaiting --
-UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PARKED" SET available_at = SYS_EXTRACT_UTC(SYSTIMESTAMP) WHERE pos = :1
+UPDATE /*+ DISABLE_PARALLEL_DML INDEX(p (pos)) */ "Odd x"."ORDER_PARKED" p SET available_at = SYS_EXTRACT_UTC(SYSTIMESTAMP) WHERE pos = :1
 
 -- requeueUnplaced --
 UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PARKED" SET state = 1, available_at = SYS_EXTRACT_UTC(SYSTIMESTAMP), attempts = 0 WHERE pos = :1
@@ -711,7 +711,7 @@ WHERE d.pos = :1
 
 -- choosePurge --
 SELECT c.settled, c.pos FROM (
-  SELECT (EXTRACT(DAY FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)) AS settled, d.pos
+  SELECT /*+ INDEX(d (done_at pos)) */ (EXTRACT(DAY FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)) AS settled, d.pos
   FROM "Odd x"."ORDER_DONE" d
   WHERE d.done_at >= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:1 - 946684800000000) / 1000000, 'SECOND') AND (d.done_at > TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:2 - 946684800000000) / 1000000, 'SECOND') OR d.pos > :3) AND d.done_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP) - NUMTODSINTERVAL(:4 / 1000000, 'SECOND')
   ORDER BY d.done_at, d.pos
@@ -719,7 +719,7 @@ SELECT c.settled, c.pos FROM (
 WHERE ROWNUM <= :5
 
 -- purge --
-DELETE /*+ DISABLE_PARALLEL_DML */ FROM "Odd x"."ORDER_DONE" WHERE pos = :1
+DELETE /*+ DISABLE_PARALLEL_DML INDEX(d (pos)) */ FROM "Odd x"."ORDER_DONE" d WHERE pos = :1
 
 -- purgeDue --
 SELECT m.one FROM "Odd x"."ORDER_META" m
@@ -731,14 +731,14 @@ UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_META" SET purge_at = SYS_EXTRA
 
 -- purgeable --
 SELECT COUNT(*) FROM (
-  SELECT 1 AS old FROM "Odd x"."ORDER_DONE" d WHERE d.done_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP) - NUMTODSINTERVAL(:1 / 1000000, 'SECOND') AND ROWNUM <= :2
+  SELECT /*+ INDEX(d (done_at pos)) */ 1 AS old FROM "Odd x"."ORDER_DONE" d WHERE d.done_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP) - NUMTODSINTERVAL(:1 / 1000000, 'SECOND') AND ROWNUM <= :2
 ) c
 
 -- record --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_INBOX" (consumer, message_id) VALUES (:1, :2)
 
 -- recorded --
-SELECT COUNT(*) FROM "Odd x"."ORDER_INBOX" i WHERE i.consumer = :1 AND i.message_id = :2
+SELECT /*+ INDEX(i (consumer message_id)) */ COUNT(*) FROM "Odd x"."ORDER_INBOX" i WHERE i.consumer = :1 AND i.message_id = :2
 
 -- choosePurgeInbox --
 SELECT c.consumer, c.message_id FROM (
@@ -749,7 +749,7 @@ SELECT c.consumer, c.message_id FROM (
 WHERE ROWNUM <= :2
 
 -- purgeInbox --
-DELETE /*+ DISABLE_PARALLEL_DML */ FROM "Odd x"."ORDER_INBOX" WHERE consumer = :1 AND message_id = :2
+DELETE /*+ DISABLE_PARALLEL_DML INDEX(i (consumer message_id)) */ FROM "Odd x"."ORDER_INBOX" i WHERE consumer = :1 AND message_id = :2
 
 -- verify --
 SELECT 1 FROM DUAL WHERE (:1 = 0 OR EXISTS (SELECT 1 FROM "Odd x"."ORDER_LANE" l WHERE l.lane = :2 AND l.owner = :3 AND l.epoch = :4))
@@ -762,39 +762,39 @@ INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_INBOX" (consumer, message
 -- beginRevision --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_REVISION" (key_hash, key, revision)
 SELECT :1, :2, 0 FROM DUAL
-WHERE NOT EXISTS (SELECT 1 FROM "Odd x"."ORDER_REVISION" k WHERE k.key_hash = :3 AND (k.key = :4 OR k.key IS NULL AND :5 IS NULL))
+WHERE NOT EXISTS (SELECT /*+ INDEX(k (key_hash key)) */ 1 FROM "Odd x"."ORDER_REVISION" k WHERE k.key_hash = :3 AND (k.key = :4 OR k.key IS NULL AND :5 IS NULL))
 
 -- raiseRevision --
-UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_REVISION" SET revision = revision + :1
+UPDATE /*+ DISABLE_PARALLEL_DML INDEX(k (key_hash key)) */ "Odd x"."ORDER_REVISION" k SET revision = revision + :1
 WHERE key_hash = :2 AND (key = :3 OR key IS NULL AND :4 IS NULL)
 
 -- lastRevision --
-SELECT k.revision FROM "Odd x"."ORDER_REVISION" k
+SELECT /*+ INDEX(k (key_hash key)) */ k.revision FROM "Odd x"."ORDER_REVISION" k
 WHERE k.key_hash = :1 AND (k.key = :2 OR k.key IS NULL AND :3 IS NULL)
 FOR UPDATE WAIT 10
 
 -- revise --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER" (lane, id, topic, key, key_hash, type, content_type, revision, replay, payload_empty, headers, payload)
 VALUES (:1, :2, :3, :4, :5, :6, :7,
-    (SELECT k.revision FROM "Odd x"."ORDER_REVISION" k WHERE k.key_hash = :8 AND (k.key = :9 OR k.key IS NULL AND :10 IS NULL)) - :11,
+    (SELECT /*+ INDEX(k (key_hash key)) */ k.revision FROM "Odd x"."ORDER_REVISION" k WHERE k.key_hash = :8 AND (k.key = :9 OR k.key IS NULL AND :10 IS NULL)) - :11,
     :12, :13, :14, :15)
 
 -- beginProgress --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_PROGRESS" (consumer, key_hash, key, revision)
 SELECT :1, :2, :3, 0 FROM DUAL
-WHERE NOT EXISTS (SELECT 1 FROM "Odd x"."ORDER_PROGRESS" k WHERE k.consumer = :4 AND k.key_hash = :5 AND (k.key = :6 OR k.key IS NULL AND :7 IS NULL))
+WHERE NOT EXISTS (SELECT /*+ INDEX(k (consumer key_hash key)) */ 1 FROM "Odd x"."ORDER_PROGRESS" k WHERE k.consumer = :4 AND k.key_hash = :5 AND (k.key = :6 OR k.key IS NULL AND :7 IS NULL))
 
 -- lastProgress --
-SELECT k.revision FROM "Odd x"."ORDER_PROGRESS" k
+SELECT /*+ INDEX(k (consumer key_hash key)) */ k.revision FROM "Odd x"."ORDER_PROGRESS" k
 WHERE k.consumer = :1 AND k.key_hash = :2 AND (k.key = :3 OR k.key IS NULL AND :4 IS NULL)
 FOR UPDATE WAIT 10
 
 -- setProgress --
-UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PROGRESS" SET revision = :1
+UPDATE /*+ DISABLE_PARALLEL_DML INDEX(k (consumer key_hash key)) */ "Odd x"."ORDER_PROGRESS" k SET revision = :1
 WHERE consumer = :2 AND key_hash = :3 AND (key = :4 OR key IS NULL AND :5 IS NULL)
 
 -- progress --
-SELECT k.revision FROM "Odd x"."ORDER_PROGRESS" k
+SELECT /*+ INDEX(k (consumer key_hash key)) */ k.revision FROM "Odd x"."ORDER_PROGRESS" k
 WHERE k.consumer = :1 AND k.key_hash = :2 AND (k.key = :3 OR k.key IS NULL AND :4 IS NULL)
 
 -- writeAudit --
@@ -1272,7 +1272,7 @@ SELECT c.settled, c.pos, c.taken FROM (
 WHERE ROWNUM <= :14
 
 -- readParked --
-SELECT NVL(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type,
+SELECT /*+ INDEX(p (pos)) */ NVL(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type,
     (EXTRACT(DAY FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)),
     NVL(p.revision, 0), p.replay,
     (EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - p.created_at)) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - p.created_at)) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - p.created_at)) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - p.created_at)) * 1000000)),
@@ -1285,25 +1285,25 @@ FROM "Odd x"."ORDER_PARKED" p
 WHERE p.pos IN (:1, :2, :3, :4, :5, :6, :7, :8, :9, :10)
 
 -- keysOfReady --
-SELECT r.seq, r.id, r.key_hash FROM "Odd x"."ORDER" r
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, r.id, r.key_hash FROM "Odd x"."ORDER" r
 WHERE r.lane = :1 AND r.seq IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11)
 
 -- keysOfParked --
-SELECT p.pos, p.id, p.key_hash FROM "Odd x"."ORDER_PARKED" p
+SELECT /*+ INDEX(p (pos)) */ p.pos, p.id, p.key_hash FROM "Odd x"."ORDER_PARKED" p
 WHERE p.lane = :1 AND p.pos IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11)
 
 -- lockScheduled --
-SELECT p.pos FROM "Odd x"."ORDER_PARKED" p
+SELECT /*+ INDEX(p (pos)) */ p.pos FROM "Odd x"."ORDER_PARKED" p
 WHERE p.pos IN (:1, :2, :3, :4, :5, :6, :7, :8, :9, :10)
 FOR UPDATE SKIP LOCKED
 
 -- lockPurge --
-SELECT d.pos FROM "Odd x"."ORDER_DONE" d
+SELECT /*+ INDEX(d (pos)) */ d.pos FROM "Odd x"."ORDER_DONE" d
 WHERE d.pos IN (:1, :2, :3, :4, :5, :6, :7, :8, :9, :10)
 FOR UPDATE SKIP LOCKED
 
 -- lockPurgeInbox --
-SELECT i.consumer, i.message_id FROM "Odd x"."ORDER_INBOX" i
+SELECT /*+ INDEX(i (consumer message_id)) */ i.consumer, i.message_id FROM "Odd x"."ORDER_INBOX" i
 WHERE (i.consumer, i.message_id) IN ((:1, :2), (:3, :4), (:5, :6), (:7, :8), (:9, :10), (:11, :12), (:13, :14), (:15, :16), (:17, :18), (:19, :20))
 FOR UPDATE SKIP LOCKED
 
