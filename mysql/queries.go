@@ -31,6 +31,10 @@ const epoch = `TIMESTAMP'1970-01-01 00:00:00'`
 // firstShelf is the start of shelf 0; see [dialect.ShelfStart].
 const firstShelf = `TIMESTAMP'2110-01-01 00:00:00'`
 
+// uncovered always holds. If its statistics show an empty table, MySQL scans all of an index that
+// has every column of a query with a range. A column outside the index prevents that.
+const uncovered = `p.attempts >= 0`
+
 // Lists.
 const (
 	posList     = `JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS n`
@@ -1045,7 +1049,7 @@ DELETE FROM {control} WHERE kind = ? AND name = ? AND number = ?`
 
 // firstShelvedSQL finds a lane's first row at or after a shelf. It is a format for [store.eachLane].
 const firstShelvedSQL = `(SELECT p.lane, p.available_at FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
-    WHERE p.lane = %d AND p.state = 'retry' AND p.available_at >= ` + firstShelf + ` + INTERVAL %d MICROSECOND
+    WHERE p.lane = %d AND p.state = 'retry' AND p.available_at >= ` + firstShelf + ` + INTERVAL %d MICROSECOND AND ` + uncovered + `
     ORDER BY p.available_at LIMIT 1)`
 
 // shelvesSQL is a format that takes firstShelvedSQL for each lane.
@@ -1060,7 +1064,7 @@ ORDER BY l.lane`
 const unshelveSQL = `
 -- Lists the first rows of a shelf after the fence. requeueWaiting then makes them due.
 SELECT p.pos FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
-WHERE p.lane = ? AND p.state = 'retry'
+WHERE p.lane = ? AND p.state = 'retry' AND ` + uncovered + `
   AND p.available_at >= ` + firstShelf + ` + INTERVAL ? MICROSECOND AND p.available_at < ` + firstShelf + ` + INTERVAL ? MICROSECOND
 ORDER BY p.available_at, p.pos
 LIMIT ?`

@@ -36,5 +36,5 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 		topics, types = append(topics, paused.Topic), append(types, paused.Type)
 	}
 	return messages(ctx, s.on(db), batchOf{lane, limit, dueColumns, decodeDue}, s.sql.due,
-		lane, limit.Rows, sqlstore.MaxBytes(limit), limit.Except, limit.Paused, topics, types)
+		lane, limit.Rows, sqlstore.MaxBytes(limit), limit.Except, limit.Paused, topics, types, limit.Depth)
 }

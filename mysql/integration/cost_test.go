@@ -17,7 +17,7 @@ func TestCost(t *testing.T) { testCost(t, false) }
 // InnoDB counts new rows in memory, but after a restart it believes the stored statistics.
 func TestCostWithEmptyStatistics(t *testing.T) {
 	// These read only an index, and then scan it.
-	testCost(t, true, "Stats", "Shelves", "Unshelve", "Discard")
+	testCost(t, true, "Stats", "Discard")
 }
 
 // testCost does not judge the operations whose first word is in except.

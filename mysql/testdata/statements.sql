@@ -1100,7 +1100,7 @@ ORDER BY n.nth
 -- unshelve --
 -- Lists the first rows of a shelf after the fence. requeueWaiting then makes them due.
 SELECT p.pos FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-WHERE p.lane = ? AND p.state = 'retry'
+WHERE p.lane = ? AND p.state = 'retry' AND p.attempts >= 0
   AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL ? MICROSECOND AND p.available_at < TIMESTAMP'2110-01-01 00:00:00' + INTERVAL ? MICROSECOND
 ORDER BY p.available_at, p.pos
 LIMIT ?
@@ -1419,37 +1419,37 @@ UNION ALL (SELECT r.seq FROM `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY) WHERE 
 SELECT l.lane, l.epoch, l.owner <> '', (l.lease_until <= UTC_TIMESTAMP(6) OR l.owner = '' OR l.owner = ?), TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', o.available_at)
 FROM (
 (SELECT p.lane, p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-    WHERE p.lane = 0 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND
+    WHERE p.lane = 0 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND AND p.attempts >= 0
     ORDER BY p.available_at LIMIT 1)
 UNION ALL (SELECT p.lane, p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-    WHERE p.lane = 1 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND
+    WHERE p.lane = 1 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND AND p.attempts >= 0
     ORDER BY p.available_at LIMIT 1)
 UNION ALL (SELECT p.lane, p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-    WHERE p.lane = 2 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND
+    WHERE p.lane = 2 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND AND p.attempts >= 0
     ORDER BY p.available_at LIMIT 1)
 UNION ALL (SELECT p.lane, p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-    WHERE p.lane = 3 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND
+    WHERE p.lane = 3 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND AND p.attempts >= 0
     ORDER BY p.available_at LIMIT 1)
 UNION ALL (SELECT p.lane, p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-    WHERE p.lane = 4 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND
+    WHERE p.lane = 4 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND AND p.attempts >= 0
     ORDER BY p.available_at LIMIT 1)
 UNION ALL (SELECT p.lane, p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-    WHERE p.lane = 5 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND
+    WHERE p.lane = 5 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND AND p.attempts >= 0
     ORDER BY p.available_at LIMIT 1)
 UNION ALL (SELECT p.lane, p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-    WHERE p.lane = 6 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND
+    WHERE p.lane = 6 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND AND p.attempts >= 0
     ORDER BY p.available_at LIMIT 1)
 UNION ALL (SELECT p.lane, p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-    WHERE p.lane = 7 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND
+    WHERE p.lane = 7 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND AND p.attempts >= 0
     ORDER BY p.available_at LIMIT 1)
 UNION ALL (SELECT p.lane, p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-    WHERE p.lane = 8 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND
+    WHERE p.lane = 8 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND AND p.attempts >= 0
     ORDER BY p.available_at LIMIT 1)
 UNION ALL (SELECT p.lane, p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-    WHERE p.lane = 9 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND
+    WHERE p.lane = 9 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND AND p.attempts >= 0
     ORDER BY p.available_at LIMIT 1)
 UNION ALL (SELECT p.lane, p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
-    WHERE p.lane = 10 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND
+    WHERE p.lane = 10 AND p.state = 'retry' AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL 22118400000000 MICROSECOND AND p.attempts >= 0
     ORDER BY p.available_at LIMIT 1)
 ) AS o
 STRAIGHT_JOIN `Odd "x"`.`order_lane` AS l ON l.lane = o.lane

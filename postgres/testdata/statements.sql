@@ -561,24 +561,23 @@ WITH head AS MATERIALIZED (
     ) AS h
 ), share AS MATERIALIZED (
     SELECT $2::bigint - count(*) AS rest,
-        greatest(1, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking))) AS each
+        greatest($8::bigint, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking))) AS each
     FROM head
-), behind AS MATERIALIZED (
+), chosen AS MATERIALIZED (
     SELECT q.pos, h.place, q.nth
     FROM head AS h
-    CROSS JOIN unnest(ARRAY(SELECT pos FROM (
-        SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
-        WHERE p.lane = $1::int AND p.key_hash = h.key_hash AND p.state = 'held'
-          AND p.seq < coalesce((
+    CROSS JOIN unnest(h.pos || ARRAY(SELECT pos FROM (
+        SELECT pos, seq FROM (
+            SELECT p.pos, p.seq FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+            WHERE h.blocking AND p.lane = $1::int AND p.key_hash = h.key_hash AND p.state = 'held'
+            ORDER BY p.seq LIMIT $2::bigint) AS held
+        LIMIT (SELECT greatest(each, (h.place <= rest)::int) FROM share)) AS few
+        WHERE seq < coalesce((
             SELECT n.seq FROM "Odd ""x"""."order_parked" AS n, generate_subscripts('{1}'::int[], 1)
             WHERE n.lane = $1::int AND n.key_hash = h.key_hash AND n.blocking AND n.pos <> h.pos
             ORDER BY n.seq LIMIT 1), 9223372036854775807)
-        ORDER BY p.seq LIMIT $2::bigint) AS held
-        LIMIT (SELECT each FROM share)
     )) WITH ORDINALITY AS q (pos, nth)
-    WHERE h.blocking
-    ORDER BY h.place, q.nth
-    LIMIT (SELECT rest FROM share)
+    LIMIT $2::bigint
 )
 SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, age, pos, attempts, overdue, reason
 FROM (
@@ -590,11 +589,7 @@ FROM (
         sum(octet_length(p.headers) + coalesce(octet_length(p.payload), 0))
             OVER (ORDER BY d.place, d.nth ROWS UNBOUNDED PRECEDING)
             - octet_length(p.headers) - coalesce(octet_length(p.payload), 0) AS before
-    FROM (
-        SELECT pos, place, 0::bigint AS nth FROM head
-        UNION ALL
-        SELECT pos, place, nth FROM behind
-    ) AS d
+    FROM chosen AS d
     CROSS JOIN LATERAL (
         SELECT f.* FROM "Odd ""x"""."order_parked" AS f, generate_subscripts('{1}'::int[], 1) WHERE f.pos BETWEEN d.pos AND d.pos ORDER BY f.pos LIMIT 1) AS p
 ) AS r
@@ -795,7 +790,8 @@ WHERE p.pos = ANY (ARRAY(
         SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
         WHERE p.lane = $1::int AND p.key_hash = f.key_hash AND p.blocking AND (p.state = 'retry') IS TRUE
           AND p.seq > least(f.blocking_seq, f.held_seq)
-        ORDER BY p.seq) AS b))
+        ORDER BY p.seq) AS b
+    WHERE f.blocking_seq IS NOT NULL))
 
 -- stats --
 SELECT
