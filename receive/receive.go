@@ -156,6 +156,8 @@ type Receiver struct {
 	mu            sync.Mutex
 	state         outbox.ReceiverState
 	room          int         // how many messages may be stored before the backlog is counted again
+	countAt       time.Time   // the earliest time for that count, after one has failed
+	uncountedAt   time.Time   // when such a failure was last logged
 	warning       string      // the source's lasting fault; see [Sink.Warn]
 	progress      progress    // decides when a failure of the source ends
 	loggedAt      time.Time   // when a failure was last logged

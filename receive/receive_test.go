@@ -336,3 +336,23 @@ func TestPublish(t *testing.T) {
 		t.Errorf("got %+v, %v, want a report of two messages and a failure", list, err)
 	}
 }
+
+func TestFailingCountStopsNothing(t *testing.T) {
+	f := start(t, receive.Config{MaxBacklog: 2})
+	f.store(step(t, "k", 1))
+	f.exec("ALTER TABLE outbox_parked RENAME TO away")
+	f.store(step(t, "k", 2))
+	f.store(step(t, "k", 3))
+	if n := strings.Count(f.log.String(), "cannot count its backlog"); n != 1 {
+		t.Errorf("got %d warnings, want 1", n)
+	}
+	f.exec("ALTER TABLE away RENAME TO outbox_parked")
+	publish := func() []error {
+		return f.r.Publish(t.Context(), []relay.Message{{Message: outbox.Message{ID: uuid.New(), Topic: "orders", Type: "placed"}}})
+	}
+	await.True(t, "the limit to hold again", func() bool { return relay.IsBackpressure(errors.Join(publish()...)) })
+	f.exec("ALTER TABLE outbox_parked RENAME TO away")
+	if publish() == nil {
+		t.Error("a backlog that was full took a message without a count")
+	}
+}

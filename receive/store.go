@@ -20,7 +20,7 @@ import (
 
 const (
 	batchBytes = 4 << 20          // a transaction takes no more messages after this many bytes
-	timeout    = 30 * time.Second // bounds one transaction or count
+	timeout    = 30 * time.Second // bounds one transaction
 	tries      = 8                // how often a transaction runs if it meets conflicts
 )
 
@@ -100,32 +100,6 @@ func firstPart(messages []message, most int) []message {
 		size += len(messages[n].Payload) + headerBytes(messages[n].Headers)
 	}
 	return messages[:n]
-}
-
-// reserve takes room for n messages. It counts the backlog only after a tenth of the limit was stored.
-func (r *Receiver) reserve(ctx context.Context, n int) error {
-	r.mu.Lock()
-	room := r.room
-	r.room -= n
-	r.mu.Unlock()
-	if room > 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	stats, limit, err := r.counts.Stats(ctx, r.outbox.Store(), r.outbox.DB(), int64(r.cfg.MaxBacklog))
-	if err != nil {
-		return r.wrap("count the backlog", err)
-	}
-	room = min(int(limit-stats.Ready), r.cfg.MaxBacklog/10+1)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.room = room - n
-	r.state.Full = room <= 0
-	if r.state.Full {
-		return errFull
-	}
-	return nil
 }
 
 // announce counts the messages of a transaction, and wakes the relay for those that were new.

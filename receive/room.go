@@ -1,0 +1,60 @@
+package receive
+
+import (
+	"context"
+	"time"
+)
+
+// This file keeps the backlog within its limit.
+
+// countTimeout is how long messages wait for a count, unless the backlog was full.
+const countTimeout = 5 * time.Second
+
+// reserve takes room for n messages. It counts the backlog only after a tenth of the limit was stored.
+// If that fails, the last count still decides whether the backlog is full.
+func (r *Receiver) reserve(ctx context.Context, n int) error {
+	r.mu.Lock()
+	full := r.state.Full
+	due := r.room <= 0 && (full || !time.Now().Before(r.countAt))
+	r.room -= n
+	r.mu.Unlock()
+	if !due {
+		return nil
+	}
+	began := time.Now()
+	room, err := r.countRoom(ctx, full)
+	if err != nil && (full || ctx.Err() != nil) {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil {
+		r.countAt = time.Now().Add(4 * time.Since(began)) // counts that hang leave most of the time for storing
+		if time.Since(r.uncountedAt) >= logEvery {
+			r.uncountedAt = time.Now()
+			r.log.WarnContext(ctx, "receiver cannot count its backlog, which may pass its limit", "error", err)
+		}
+		return nil
+	}
+	r.room = room - n
+	r.state.Full = room <= 0
+	if r.state.Full {
+		return errFull
+	}
+	return nil
+}
+
+// countRoom returns how many messages may be stored before the next count.
+func (r *Receiver) countRoom(ctx context.Context, wasFull bool) (int, error) {
+	wait := countTimeout
+	if wasFull {
+		wait = timeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	stats, limit, err := r.counts.Stats(ctx, r.outbox.Store(), r.outbox.DB(), int64(r.cfg.MaxBacklog))
+	if err != nil {
+		return 0, r.wrap("count the backlog", err)
+	}
+	return min(int(limit-stats.Ready), r.cfg.MaxBacklog/10+1), nil
+}
