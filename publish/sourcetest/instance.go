@@ -4,11 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
+	"reflect"
 	"regexp"
+	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/harness/proxy"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/receive"
@@ -87,8 +92,13 @@ func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
 
 func (in *instance) receive(ctx context.Context) {
 	s := &sink{memory: in.memory, in: in}
+	var checked atomic.Bool
+	ctx = passthrough.WithSinkCheck(ctx, func(any) { checked.Store(true) })
 	err := in.source.Receive(position.WithKeeper(ctx, in.keeper), s)
 	in.t.KeepsSecret(err)
+	if checksSink(in.source) && !checked.Load() {
+		in.t.Errorf("Receive did not call passthrough.CheckSink")
+	}
 	in.note(func(seen *seen) {
 		s.ended, seen.err = true, err
 		seen.returns++
@@ -99,6 +109,14 @@ func (in *instance) receive(ctx context.Context) {
 	if err == nil && ctx.Err() == nil {
 		in.t.Errorf("Receive returned nil before its context ended")
 	}
+}
+
+// checksSink reports whether a source is built in and reports losses. Only such a source can and must call [passthrough.CheckSink].
+func checksSink(source receive.Source) bool {
+	folder, name := path.Split(reflect.Indirect(reflect.ValueOf(source)).Type().PkgPath())
+	ours, _ := path.Split(reflect.TypeFor[instance]().PkgPath())
+	isFixture := name == "sourcetest" || strings.HasSuffix(name, "_test")
+	return folder == ours && !isFixture && name != "webhook"
 }
 
 func (in *instance) note(f func(*seen)) {
