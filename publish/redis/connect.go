@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,6 +15,9 @@ const (
 	dialTimeout = 3 * time.Second
 	// answerTimeout is how long the client waits for the server to answer.
 	answerTimeout = 5 * time.Second
+	// connectionLife ends a connection to a server that refuses everything, since its name may now lead to another.
+	// The client itself does so only for a replica.
+	connectionLife = 30 * time.Second
 )
 
 // New returns a publisher that uses the caller's client. Close the client after the publisher. The
@@ -140,6 +144,7 @@ func tuned(o redis.Options, blocks time.Duration) *redis.Options {
 	o.DialTimeout = dialTimeout
 	o.ReadTimeout = blocks + answerTimeout
 	o.WriteTimeout = answerTimeout
+	o.ConnMaxLifetime = cmp.Or(o.ConnMaxLifetime, connectionLife)
 	o.Protocol = 2
 	o.DisableIdentity = true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}

@@ -1,10 +1,13 @@
 package redis_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -132,5 +135,29 @@ func TestSentinel(t *testing.T) {
 	deliver(t, p, m)
 	if got, err := replica.consume(t.Context(), topic); err != nil || got[len(got)-1].ID != m.ID {
 		t.Errorf("the new master has %v (%v), want %s last", got, err, m.ID)
+	}
+}
+
+// After a failover behind one name, the old connection leads to a server that takes no writes.
+func TestRefusingConnectionIsReplaced(t *testing.T) {
+	long.Nightly(t, "waits for the end of a connection's life")
+	t.Parallel()
+	master := newBroker(t)
+	for _, fault := range [][]any{{"replicaof", "127.0.0.1", master.port}, {"config", "set", "min-replicas-to-write", 1}} {
+		old := newBroker(t)
+		var named atomic.Pointer[broker]
+		named.Store(old)
+		dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, named.Load().address())
+		}
+		p, err := redis.Connect(&goredis.Options{Addr: old.address(), Password: password, Dialer: dial}, redis.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = p.Close() })
+		deliver(t, p, message(newTopic()))
+		old.must(t, fault...)
+		named.Store(master)
+		deliver(t, p, message(newTopic()))
 	}
 }
