@@ -6,6 +6,7 @@ package missing
 import (
 	"cmp"
 	"maps"
+	"math"
 	"sync"
 	"time"
 
@@ -14,6 +15,10 @@ import (
 
 // DefaultGrace is how long a topic may be missing before its messages are dead.
 const DefaultGrace = 45 * time.Second
+
+// Forever is the default grace period of a cloud's broker. It calls a topic missing if the region, the
+// account or a right is wrong, and such a mistake must not make every message dead.
+const Forever time.Duration = math.MaxInt64
 
 // forgetAfter, plus the grace period, is how long a topic is remembered after it was last reported
 // missing. A later report starts a new grace period, because the topic may have existed in between.

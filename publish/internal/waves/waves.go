@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -36,6 +37,31 @@ func (c *Call) Settle(i int, err error) { c.done[i], c.errs[i] = true, err }
 
 // Settled reports whether a message has an outcome.
 func (c *Call) Settled(i int) bool { return c.done[i] }
+
+// Admit applies the relay's deadlines and controls again, and returns the messages that may still be sent. It settles
+// the others as recalled, with the later ones of their keys. Call it after the last wait before sending.
+func (c *Call) Admit(ctx context.Context, wave []int) []int {
+	permit := passthrough.PermitOf(ctx)
+	admitted := make([]int, 0, len(wave))
+	recalled := make(map[string]bool) // by key
+	for _, i := range wave {
+		m := &c.Messages[i]
+		if m.HasKey() && recalled[m.Key] {
+			c.Settle(i, passthrough.ErrRecalled)
+			continue
+		}
+		allowed := permit.Use(m.Deadline)
+		if allowed {
+			admitted = append(admitted, i)
+			continue
+		}
+		c.Settle(i, passthrough.ErrRecalled)
+		if m.HasKey() {
+			recalled[m.Key] = true
+		}
+	}
+	return admitted
+}
 
 // Fail gives err to all messages without an outcome, and returns the results of Publish.
 func (c *Call) Fail(err error) []error {
