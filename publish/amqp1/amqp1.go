@@ -44,6 +44,7 @@ import (
 
 	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
+	"github.com/outbox-suite/outbox/publish/internal/seldom"
 )
 
 const name = "amqp1 publisher"
@@ -62,7 +63,7 @@ type Config struct {
 	// has no queue. Default: they are anycast, so Artemis creates a missing queue or refuses the message.
 	Multicast bool
 	// MissingGrace is how long an address may be missing. A negative value refuses its
-	// messages at once. Default: 45s.
+	// messages at once. Default: 45s, and no limit on Service Bus.
 	MissingGrace time.Duration
 	// PlainHeaders names the message headers that also become application properties under their own names;
 	// "*" means all. The headers traceparent and tracestate always do.
@@ -83,9 +84,10 @@ type Publisher struct {
 	cancel context.CancelFunc
 	open   sync.WaitGroup // counts the connections
 
-	mu    sync.Mutex
-	links map[string]*link // by address
-	conns []*connection
+	mu       sync.Mutex
+	links    map[string]*link // by address
+	conns    []*connection
+	renewals seldom.Limit // of connections that may be faulty
 }
 
 // A server is one place to connect to.

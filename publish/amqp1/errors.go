@@ -7,17 +7,20 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
+	"github.com/outbox-suite/outbox/internal/quota"
 	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 var (
-	errNoCredit = errors.New("the broker gives no credit")
-	errReleased = errors.New("the broker released the message")
-	errModified = errors.New("the broker returned the message as modified")
-	errRejected = errors.New("the broker rejected the message")
-	errNoResult = errors.New("the broker settled the message without an outcome")
+	errNoCredit   = errors.New("the broker gives no credit")
+	errReleased   = errors.New("the broker released the message")
+	errModified   = errors.New("the broker returned the message as modified")
+	errRejected   = errors.New("the broker rejected the message")
+	errNoResult   = errors.New("the broker settled the message without an outcome")
+	errNoExchange = errors.New("send a token to " + cbs)
 )
 
 // These are the conditions of Service Bus that mean backpressure.
@@ -67,6 +70,20 @@ func isBroken(err error) bool {
 	return err != nil && (isDetached(err) || condition(err) == amqp.ErrCondUnauthorizedAccess)
 }
 
+// blamesConnection reports whether a new connection may help after err. It may, unless
+// the broker names a fault of the message or its address, or is busy.
+func blamesConnection(err error) bool {
+	switch condition(err) {
+	case "":
+		return errors.Is(err, errNoResult) || errors.Is(err, errNoExchange)
+	case amqp.ErrCondNotFound, amqp.ErrCondResourceDeleted, amqp.ErrCondInvalidField, amqp.ErrCondMessageSizeExceeded,
+		amqp.ErrCondResourceLimitExceeded, condDisabled, condBusy:
+		return false
+	default:
+		return true
+	}
+}
+
 // describe returns err's text, with a broker's error in plain form.
 func describe(err error) string {
 	if e, ok := errors.AsType[*amqp.Error](err); ok {
@@ -94,6 +111,8 @@ func (c *call) explain(l *link, i int, err error) error {
 	case err == nil:
 		p.missing.Found(l.address)
 		return nil
+	case errors.Is(err, passthrough.ErrRecalled):
+		return err
 	case p.life.Err() != nil:
 		return waves.Closed(name)
 	}
@@ -126,7 +145,10 @@ func (c *call) explain(l *link, i int, err error) error {
 		return relay.Backpressure(advise("enable the queue or topic"))
 	case cond == amqp.ErrCondResourceLimitExceeded, rejected && cond == "", errors.Is(err, errModified), errors.Is(err, errNoCredit):
 		return relay.Backpressure(advise("the queue or the broker may be full: consume its messages, or raise its limit"))
-	case cond == condBusy, cond == condTimeout, cond == condCancelled, cond == amqp.ErrCondInternalError:
+	case cond == condBusy:
+		return quota.Exceeded(relay.Unavailable(failed))
+	case cond == condTimeout, cond == condCancelled, cond == amqp.ErrCondInternalError,
+		cond == amqp.ErrCondConnectionForced, cond == amqp.ErrCondDetachForced, cond == amqp.ErrCondTransferLimitExceeded:
 		return relay.Unavailable(failed)
 	case rejected, errors.Is(err, errNoResult), cond == amqp.ErrCondNotAllowed:
 		return failed

@@ -16,7 +16,10 @@ const (
 	idleTimeout = 4 * time.Minute
 )
 
-var errIdle = errors.New("the link was idle")
+var (
+	errIdle     = errors.New("the link was idle")
+	errReplaced = errors.New("the link was replaced")
+)
 
 // A link sends to one address. It has its own session, because a broker may end a session for one link's fault.
 type link struct {
@@ -32,9 +35,11 @@ type link struct {
 	turn    chan struct{}           // held by the call that writes
 	writing atomic.Pointer[pending] // nil between writes
 	used    atomic.Bool             // a call has used it since the last look
+	calls   int                     // those that use it now; Publisher.mu guards it
 }
 
 // link returns the link to an address. A new one attaches in the background, so that it can outlast a short call.
+// The caller must leave the link.
 func (p *Publisher) link(address string) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -46,7 +51,30 @@ func (p *Publisher) link(address string) *link {
 		go p.run(l)
 	}
 	l.used.Store(true)
+	l.calls++
 	return l
+}
+
+// leave ends l if it was replaced, and this was its last call.
+func (p *Publisher) leave(l *link) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l.calls--
+	if l.calls == 0 && p.links[l.address] != l {
+		l.end(errReplaced)
+	}
+}
+
+// replace gives the next call to l's address a link on another connection. The calls under way still get their answers.
+func (p *Publisher) replace(l *link) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !l.conn.retired {
+		p.renewals.Do(func() { l.conn.retired = true })
+	}
+	if l.conn.retired && p.links[l.address] == l {
+		delete(p.links, l.address)
+	}
 }
 
 // run holds l's session from its beginning to its end.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/Azure/go-amqp"
 
@@ -50,8 +51,9 @@ func (c *call) refuse(i int, err error) {
 
 // A batch is the messages of a wave for one address.
 type batch struct {
-	indexes []int
-	encoded []*amqp.Message
+	indexes   []int
+	encoded   []*amqp.Message
+	deadlines []time.Time
 }
 
 // wave encodes the first open message of each key, and groups the results by address.
@@ -71,13 +73,14 @@ func (c *call) wave(open []int) map[string]batch {
 			continue
 		}
 		b := batches[c.addresses[i]]
-		batches[c.addresses[i]] = batch{append(b.indexes, i), append(b.encoded, encoded)}
+		batches[c.addresses[i]] = batch{append(b.indexes, i), append(b.encoded, encoded), append(b.deadlines, m.Deadline)}
 	}
 	return batches
 }
 
-// send sends a batch and settles its messages. It returns when ctx ends, even if the client is blocked.
+// send sends a batch, settles its messages and leaves l. It returns when ctx ends, even if the client is blocked.
 func (c *call) send(ctx context.Context, l *link, b batch) {
+	defer c.p.leave(l)
 	var attached bool // before this call
 	select {
 	case <-l.ready:
@@ -92,7 +95,7 @@ func (c *call) send(ctx context.Context, l *link, b batch) {
 	results := make(chan written, len(b.encoded))
 	select {
 	case <-l.ready:
-		go l.write(stop, b.encoded, results)
+		go l.write(stop, b, results)
 	case <-stop.Done():
 		failed = context.Cause(stop)
 	}
@@ -117,6 +120,9 @@ func (c *call) send(ctx context.Context, l *link, b batch) {
 		if staleLink && !c.again[i] {
 			c.again[i] = true
 			continue
+		}
+		if blamesConnection(err) {
+			c.p.replace(l)
 		}
 		c.Settle(i, c.explain(l, i, err))
 	}

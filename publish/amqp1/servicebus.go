@@ -1,6 +1,7 @@
 package amqp1
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -16,6 +17,8 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
+
+	"github.com/outbox-suite/outbox/publish/internal/missing"
 )
 
 const (
@@ -60,6 +63,7 @@ func ConnectServiceBus(namespace string, tokens TokenFunc, cfg Config, options a
 	case strings.ContainsAny(namespace, "/@,;="):
 		return nil, fmt.Errorf("%s: the namespace is not a host: write it as NAME.servicebus.windows.net", name)
 	}
+	cfg.MissingGrace = cmp.Or(cfg.MissingGrace, missing.Forever)
 	p, err := Connect("amqps://"+namespace, cfg, options)
 	if err == nil {
 		p.tokens = tokens
@@ -145,7 +149,7 @@ func (c *connection) putToken(ctx context.Context, audience, token string, expir
 	answer, err := c.ask(ctx, request)
 	if err != nil {
 		// The condition is not about the link's address, so it must not decide the outcome.
-		return fmt.Errorf("send a token to %s: %s", cbs, describe(err))
+		return fmt.Errorf("%w: %s", errNoExchange, describe(err))
 	}
 	status, _ := answer.ApplicationProperties["status-code"].(int32)
 	description, _ := answer.ApplicationProperties["status-description"].(string)

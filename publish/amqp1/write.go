@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
+
+	"github.com/outbox-suite/outbox/internal/passthrough"
 )
 
 const (
@@ -29,7 +31,7 @@ type written struct {
 
 // write writes the messages in order, and sends each result to results, which has room for all.
 // Once ctx has ended it begins no further message, but it may be blocked in one until l ends.
-func (l *link) write(ctx context.Context, messages []*amqp.Message, results chan<- written) {
+func (l *link) write(ctx context.Context, b batch, results chan<- written) {
 	select {
 	case l.turn <- struct{}{}:
 		defer func() { <-l.turn }()
@@ -38,9 +40,15 @@ func (l *link) write(ctx context.Context, messages []*amqp.Message, results chan
 	}
 	// If its context ended, the client would leave half a message on the link, or close the connection.
 	endless := context.WithoutCancel(ctx)
-	for _, m := range messages {
+	permit := passthrough.PermitOf(ctx)
+	for n, m := range b.encoded {
 		if ctx.Err() != nil {
 			return
+		}
+		allowed := permit.Use(b.deadlines[n])
+		if !allowed {
+			results <- written{err: passthrough.ErrRecalled}
+			continue
 		}
 		l.writing.Store(&pending{due: time.Now().Add(creditTimeout * time.Duration(1+len(m.GetData())/slowBytes))})
 		receipt, err := l.sender.SendWithReceipt(endless, m, nil)
