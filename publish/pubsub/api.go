@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/publish/internal/seldom"
 )
 
 // maxAnswer limits what is read of an answer. A pull returns up to 10 MB, before they are encoded.
@@ -37,7 +38,8 @@ func NewTransport() *http.Transport {
 type api struct {
 	client        *http.Client
 	host, project string
-	base          string // the project's URL, with a slash at its end
+	base          string       // the project's URL, with a slash at its end
+	renewals      seldom.Limit // of the connections
 }
 
 func newAPI(client *http.Client, endpoint, project string) (*api, error) {
@@ -52,7 +54,8 @@ func newAPI(client *http.Client, endpoint, project string) (*api, error) {
 		client = &http.Client{Transport: NewTransport()}
 	}
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &api{&http.Client{Transport: client.Transport, CheckRedirect: stay}, u.Host, project, u.String() + "/v1/projects/" + project + "/"}, nil
+	client = &http.Client{Transport: client.Transport, CheckRedirect: stay}
+	return &api{client: client, host: u.Host, project: project, base: u.String() + "/v1/projects/" + project + "/"}, nil
 }
 
 // disconnect closes the idle connections. It does so twice, since an HTTP/2 connection is still busy just after its requests were canceled.
@@ -81,13 +84,17 @@ func (a *api) call(ctx context.Context, path string, body []byte, result any) er
 	case <-ctx.Done():
 		o.err = ctx.Err()
 	}
+	refusal, refused := errors.AsType[*refusalError](o.err)
 	switch {
 	case o.err == nil:
 		if err := json.Unmarshal(o.answer, result); err != nil {
 			return fmt.Errorf("%s does not answer as Pub/Sub does: check the endpoint", a.host)
 		}
 		return nil
-	case errors.As(o.err, new(*refusalError)):
+	case refused:
+		if refusal.code >= http.StatusInternalServerError {
+			a.renewals.Do(a.client.CloseIdleConnections) // a new one may lead to another server
+		}
 		return o.err
 	}
 	if !errors.Is(ctx.Err(), context.Canceled) {

@@ -1,81 +1,52 @@
 package pubsub
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/outbox-suite/outbox/publish/internal/audience"
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// These say how long the result of a check holds. A project has a small quota for such requests.
-const (
-	passHolds    = time.Minute
-	failureHolds = time.Second
-)
+// trustFor is the time between two looks at a topic that has a subscription. A project has a small quota for such requests.
+const trustFor = time.Minute
 
-// maxChecks limits how many results a publisher remembers.
-const maxChecks = 10_000
-
-// checks remembers which topics have a subscription.
-type checks struct {
-	mu      sync.Mutex
-	results map[string]result
-}
-
-type result struct {
-	passed bool
-	until  time.Time
-}
-
-func (c *checks) get(name string) result {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.results[name]
-}
-
-func (c *checks) set(name string, passed bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.results == nil || len(c.results) >= maxChecks {
-		c.results = make(map[string]result)
-	}
-	holds := failureHolds
-	if passed {
-		holds = passHolds
-	}
-	c.results[name] = result{passed, time.Now().Add(holds)}
-}
-
-func (c *checks) forget(name string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.results, name)
-}
+var errUnheard = errors.New("no such topic, or no subscription to it")
 
 // check returns the outcome for a topic's messages if they must not be sent, because no subscription may get them.
 func (p *Publisher) check(ctx context.Context, name string) error {
-	last := p.checks.get(name)
-	passed := last.passed
-	if !time.Now().Before(last.until) {
-		has, err := p.subscribed(ctx, name)
-		switch {
-		case err == nil, status(err) == notFound:
-			passed = has
-		case status(err) == denied: // Probe warns of that
-			passed = true
-		case passed && status(err) == exhausted: // publishing has another quota
-		default:
-			return outage(ctx, fmt.Errorf("list the subscriptions: %w", err))
-		}
-		p.checks.set(name, passed)
+	err := p.audience.Check(ctx, name)
+	if errors.Is(err, errUnheard) {
+		return p.absent(name, err.Error())
 	}
-	if !passed {
-		return p.absent(name, "no such topic, or no subscription to it")
+	return err
+}
+
+// look finds out whether Pub/Sub would accept a message for the topic and drop it.
+func (p *Publisher) look(ctx context.Context, name string) (audience.Answer, error) {
+	has, err := p.subscribed(ctx, name)
+	switch {
+	case err == nil && has:
+		return audience.Heard, nil
+	case err == nil, status(err) == notFound:
+		return audience.Unheard, errUnheard
+	case status(err) == invalid: // a publish would get the same answer, and its messages the blame
+		return audience.Unheard, relay.Unavailable(fmt.Errorf("list the subscriptions: %w: check the project", err))
+	case status(err) == denied:
+		return audience.Hidden, fmt.Errorf("%w: grant pubsub.topics.get", err)
+	default:
+		return audience.Unknown, err
 	}
-	return nil
+}
+
+func (p *Publisher) warnBlind(ctx context.Context, name string, err error) {
+	const line = "the publisher cannot see whether a Pub/Sub topic has a subscription; without one, its messages are lost"
+	cmp.Or(p.cfg.Logger, slog.Default()).WarnContext(ctx, line, "topic", name, "error", err)
 }
 
 // subscribed reports whether a topic has a subscription.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/outbox-suite/outbox/internal/quota"
 	"github.com/outbox-suite/outbox/internal/text"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -67,6 +68,20 @@ func status(err error) string {
 	return ""
 }
 
+// isPassing reports whether the same request may soon succeed. A refused token is renewed for it.
+func isPassing(err error) bool {
+	r, answered := errors.AsType[*refusalError](err)
+	if !answered {
+		return err != nil
+	}
+	const canceled = 499
+	switch r.code {
+	case http.StatusUnauthorized, http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests, canceled:
+		return true
+	}
+	return r.code >= http.StatusInternalServerError
+}
+
 // explain classifies the error of a request that has published to a topic, and adds its remedy.
 func (p *Publisher) explain(ctx context.Context, name string, err error) error {
 	if r, ok := errors.AsType[*refusalError](err); ok && r.code == http.StatusRequestEntityTooLarge {
@@ -79,7 +94,9 @@ func (p *Publisher) explain(ctx context.Context, name string, err error) error {
 		return p.absent(name, "no such topic")
 	case denied:
 		return relay.Backpressure(fmt.Errorf("%w: grant roles/pubsub.publisher on the topic", err))
-	case exhausted, precondition:
+	case exhausted:
+		return quota.Exceeded(relay.Backpressure(err))
+	case precondition:
 		return relay.Backpressure(err)
 	}
 	return outage(ctx, err)

@@ -31,11 +31,8 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 		Describe: func(i int) (string, int) { return entries[i].topic + "/" + entries[i].key, entries[i].size() },
 		Send: func(ctx context.Context, request []int) error {
 			t := topics[entries[request[0]].topic]
-			if err := p.send(ctx, t, entries, request); err != nil {
+			if err := p.send(ctx, c, t, entries, request); err != nil {
 				return fmt.Errorf("pubsub publisher: topic %q: %w", t.name, err)
-			}
-			for _, i := range request {
-				c.Settle(i, nil)
 			}
 			return nil
 		},
@@ -49,16 +46,20 @@ type topic struct {
 	checked error
 }
 
-// send publishes some of the entries in one request.
-func (p *Publisher) send(ctx context.Context, t *topic, entries []entry, request []int) error {
+// send publishes some of the entries in one request, and settles those that are accepted.
+func (p *Publisher) send(ctx context.Context, c *waves.Call, t *topic, entries []entry, request []int) error {
 	t.check.Do(func() { t.checked = p.check(ctx, t.name) })
 	if t.checked != nil {
 		return t.checked
 	}
+	request = c.Admit(ctx, request)
+	if len(request) == 0 {
+		return nil
+	}
 	var result struct{ MessageIDs []string }
 	if err := p.api.call(ctx, topicPath(t.name)+":publish", publishRequest(entries, request), &result); err != nil {
 		if status(err) == notFound {
-			p.checks.forget(t.name) // it will come back without subscriptions
+			p.audience.Forget(t.name)
 		}
 		return p.explain(ctx, t.name, err)
 	}
@@ -66,5 +67,8 @@ func (p *Publisher) send(ctx context.Context, t *topic, entries []entry, request
 		return relay.Unavailable(fmt.Errorf("%s returned %d ids for %d messages: check the endpoint", p.api.host, len(result.MessageIDs), len(request)))
 	}
 	p.missing.Found(t.name)
+	for _, i := range request {
+		c.Settle(i, nil)
+	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,7 +18,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/quota"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -160,7 +163,7 @@ func TestInvalidMessageFailsAlone(t *testing.T) {
 
 func TestSubscriptionsAreChecked(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		p, f := newPublisher(t, Config{})
+		p, f := newPublisher(t, Config{MissingGrace: 45 * time.Second})
 		none := on("list", answer{200, "{}"})
 		for i, step := range []struct {
 			after  time.Duration
@@ -169,7 +172,7 @@ func TestSubscriptionsAreChecked(t *testing.T) {
 			checks int
 		}{
 			{0, on("list", refuse(429, "RESOURCE_EXHAUSTED")), "unavailable", 1},
-			{0, none, "backpressure", 2},
+			{time.Second, none, "backpressure", 2},
 			{0, nil, "backpressure", 2},
 			{time.Second, nil, "accepted", 3},
 			{59 * time.Second, none, "accepted", 3},
@@ -273,4 +276,72 @@ func TestConnectionsAreKept(t *testing.T) {
 	if n := opened.Load(); n > 2*keys {
 		t.Errorf("%d calls of %d requests opened %d connections", calls, keys, n)
 	}
+}
+
+func TestFailingLookStopsNothing(t *testing.T) {
+	for _, takes := range []time.Duration{0, time.Hour} {
+		bubble.Test(t, func(t *testing.T) {
+			defer time.Sleep(2 * time.Hour) // for the requests that were given up
+			var log strings.Builder
+			p, f := newPublisher(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			failing := func(r request) answer {
+				if r.verb != "list" {
+					return answer{}
+				}
+				time.Sleep(takes)
+				return refuse(503, "UNAVAILABLE")
+			}
+			f.obey(failing)
+			publish(t, p, msg("orders", "a", "1"))
+			for i, step := range []struct {
+				rule  func(request) answer
+				class string
+			}{
+				{failing, "accepted"},
+				{on("list", answer{200, "{}"}), "backpressure"},
+				{failing, "unavailable"},
+				{nil, "accepted"},
+				{failing, "accepted"},
+			} {
+				time.Sleep(2 * time.Minute)
+				f.obey(step.rule)
+				if err := publish(t, p, msg("orders", "a", "1"))[0]; class(err) != step.class {
+					t.Errorf("step %d with looks of %v: got %v, want %s", i, takes, err, step.class)
+				}
+			}
+			if strings.Count(log.String(), "cannot see") != 1 {
+				t.Errorf("the log is %q, want one warning", &log)
+			}
+		})
+	}
+}
+
+func TestWrongProjectKillsNothing(t *testing.T) {
+	for _, a := range []answer{refuse(404, "NOT_FOUND"), refuse(400, "INVALID_ARGUMENT")} {
+		bubble.Test(t, func(t *testing.T) {
+			p, f := newPublisher(t, Config{})
+			f.obey(func(request) answer { return a })
+			for range 100 {
+				if err := publish(t, p, msg("orders", "a", "1"))[0]; !relay.IsUnavailable(err) {
+					t.Fatalf("got %v, want an outage", err)
+				}
+				time.Sleep(time.Minute)
+			}
+			f.obey(nil)
+			must(t, publish(t, p, msg("orders", "a", "1"))[0])
+		})
+	}
+}
+
+func TestQuotaIsMarked(t *testing.T) {
+	p, f := newPublisher(t, Config{})
+	f.obey(on("publish", refuse(429, "RESOURCE_EXHAUSTED")))
+	if err := publish(t, p, msg("orders", "a", "1"))[0]; !quota.IsExceeded(err) {
+		t.Errorf("got %v without the mark", err)
+	}
+}
+
+func TestLateMessageIsRecalled(t *testing.T) {
+	p, _ := newPublisher(t, Config{})
+	suite.Recalls(t, p, "orders")
 }

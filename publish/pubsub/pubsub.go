@@ -44,11 +44,14 @@
 package pubsub
 
 import (
+	"cmp"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"sync"
 	"time"
 
+	"github.com/outbox-suite/outbox/publish/internal/audience"
 	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
 )
@@ -61,21 +64,23 @@ type Config struct {
 	// Default: the topic itself.
 	Topic func(topic string) string
 	// MissingGrace is how long a topic may be missing, or have no subscription. A negative value
-	// refuses its messages at once. Default: 45s.
+	// refuses its messages at once. Default: no limit.
 	MissingGrace time.Duration
 	// PlainHeaders names the message headers that also become attributes under their own names, as far as
 	// Pub/Sub's limits allow; "*" means all.
 	PlainHeaders []string
+	// Logger gets a warning if a topic's subscriptions cannot be listed. Default: [slog.Default].
+	Logger *slog.Logger
 }
 
 // Publisher publishes to Pub/Sub. It is safe for concurrent use.
 type Publisher struct {
-	cfg     Config
-	api     *api
-	missing missing.Topics // by Pub/Sub's name
-	checks  checks
-	closed  chan struct{}
-	once    sync.Once
+	cfg      Config
+	api      *api
+	missing  missing.Topics // by Pub/Sub's name
+	audience audience.Topics
+	closed   chan struct{}
+	once     sync.Once
 }
 
 // New returns a publisher for the topics of a project. The endpoint must be that of one region, such
@@ -95,7 +100,9 @@ func New(client *http.Client, endpoint, project string, cfg Config) (*Publisher,
 	if cfg.Topic == nil {
 		cfg.Topic = func(topic string) string { return topic }
 	}
-	return &Publisher{cfg: cfg, api: a, missing: missing.Topics{Grace: cfg.MissingGrace}, closed: make(chan struct{})}, nil
+	p := &Publisher{cfg: cfg, api: a, missing: missing.Topics{Grace: cmp.Or(cfg.MissingGrace, missing.Forever)}, closed: make(chan struct{})}
+	p.audience = audience.Topics{Look: p.look, Warn: p.warnBlind, Trust: trustFor}
+	return p, nil
 }
 
 // KeepsOrder implements [relay.Orderer].

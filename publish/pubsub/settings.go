@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/outbox-suite/outbox/publish/internal/pull"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -49,25 +50,24 @@ func (q *subscription) Check(ctx context.Context) (int64, error) {
 	if !first && time.Since(q.checked) < settingsHold {
 		return -1, nil
 	}
-	q.checked = time.Now()
-	var s settings
-	err := q.call(ctx, requestTimeout, "", nil, &s)
+	pulls, wasSilent := q.pulls.Load(), q.silent.Load()
+	s, err := q.readSettings(ctx)
+	fellSilent := !first && !wasSilent && q.silent.Load()
 	switch {
 	case status(err) == denied:
-		q.extension.Store(blindExtension)
 		q.warn(ctx, "the source cannot see whether the subscription keeps order and messages: grant pubsub.subscriptions.get on it")
-		return -1, nil
-	case status(err) == exhausted && !first: // pulling has another quota
 		return -1, nil
 	case status(err) == notFound:
 		return -1, q.gone(ctx, q.joined || !first)
-	case err != nil:
-		return -1, fmt.Errorf("read its settings: %w", err)
 	case s.Detached:
 		return -1, q.lost(ctx, "detached", errors.New("it was detached from its topic, which has dropped its messages: create it anew, and send them again"))
-	case !s.EnableMessageOrdering && !q.unordered:
+	case q.reorders.Load() && !q.unordered:
 		return -1, errors.New("it does not keep order: create it anew with --enable-message-ordering, or give the consumer revisions. " +
 			"If order does not matter, add unordered=true to the URL, or call AllowUnordered")
+	case fellSilent && q.pulls.Load() == pulls: // the pulls may lead nowhere either, and would take minutes to show it
+		return -1, fmt.Errorf("no answer from %s", q.api.host)
+	case err != nil:
+		return -1, pull.Passing(fmt.Errorf("read its settings: %w", err))
 	}
 	q.extension.Store(max(s.AckDeadlineSeconds, int64(shortestDeadline/time.Second)))
 	for _, risk := range s.risks() {
@@ -80,6 +80,20 @@ func (q *subscription) Check(ctx context.Context) (int64, error) {
 	}
 	q.sink.Warn(orphaned)
 	return -1, nil
+}
+
+// readSettings asks for the settings, and notes how that went. Until it has had an answer, each check asks again.
+func (q *subscription) readSettings(ctx context.Context) (s settings, err error) {
+	began := time.Now()
+	err = q.call(ctx, requestTimeout, "", nil, &s)
+	q.silent.Store(errors.Is(err, context.DeadlineExceeded))
+	if !q.checked.IsZero() || !isPassing(err) {
+		q.checked = began
+	}
+	if err == nil {
+		q.reorders.Store(!s.EnableMessageOrdering)
+	}
+	return s, err
 }
 
 // gone returns the error for a subscription that does not exist. If it has existed, that is a loss.

@@ -35,7 +35,8 @@ type Source struct {
 	cfg       SourceConfig
 	api       *api
 	unordered bool
-	warned    *sync.Map // the warnings that were logged
+	warned    *sync.Map    // the warnings that were logged
+	reorders  *atomic.Bool // the subscription was last seen not to keep order
 }
 
 // appliesSettings keeps the embedded field private.
@@ -69,7 +70,7 @@ func NewSource(client *http.Client, endpoint, project string, cfg SourceConfig) 
 	if err != nil {
 		return nil, fmt.Errorf("pubsub source: %w", err)
 	}
-	return &Source{cfg: cfg, api: a, warned: new(sync.Map)}, nil
+	return &Source{cfg: cfg, api: a, warned: new(sync.Map), reorders: new(atomic.Bool)}, nil
 }
 
 // String names the project and any subscription. It leaves out the endpoint, since all lead to the same messages.
@@ -100,8 +101,9 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	if err := checkName(q.name); err != nil {
 		return fmt.Errorf("pubsub source: the consumer's name %w: name the subscription", err)
 	}
+	q.extension.Store(blindExtension)
 	defer s.api.disconnect()
-	if err := pull.Run(ctx, sink, q, readers, shortestDeadline); err != nil {
+	if err := pull.Run(ctx, sink, q, readers, shortestDeadline, cmp.Or(s.cfg.Logger, slog.Default())); err != nil {
 		return fmt.Errorf("pubsub source: subscription %q: %w", q.name, err)
 	}
 	return nil
@@ -114,9 +116,10 @@ type subscription struct {
 	name   string
 	joined bool // the consumer has used the subscription before
 
-	checked   time.Time    // when Check last asked for the settings
+	checked   time.Time    // when Check last asked for the settings, once it has had an answer
+	silent    atomic.Bool  // its last request has timed out
 	extension atomic.Int64 // in seconds
-	pulled    atomic.Bool  // a pull has succeeded
+	pulls     atomic.Int64 // those that have succeeded
 }
 
 // call sends a request about the subscription. Without a request, it reads the subscription's settings.
@@ -130,7 +133,11 @@ func (q *subscription) call(ctx context.Context, timeout time.Duration, verb str
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return q.api.call(ctx, "subscriptions/"+url.PathEscape(q.name)+verb, body, result)
+	err = q.api.call(ctx, "subscriptions/"+url.PathEscape(q.name)+verb, body, result)
+	if isPassing(err) {
+		return pull.Passing(err)
+	}
+	return err
 }
 
 // A message is what a pull returns.
@@ -152,7 +159,7 @@ func (m *message) delivery(subscription string) receive.Delivery {
 	}
 }
 
-func (q *subscription) Pull(ctx context.Context) (deliveries []receive.Delivery, handles []string, _ error) {
+func (q *subscription) Pull(ctx context.Context, _ string) (deliveries []receive.Delivery, handles []string, _ error) {
 	var result struct {
 		ReceivedMessages []struct {
 			AckID   string
@@ -162,12 +169,13 @@ func (q *subscription) Pull(ctx context.Context) (deliveries []receive.Delivery,
 	err := q.call(ctx, pullTimeout, ":pull", map[string]any{"maxMessages": receive.Batch}, &result)
 	switch {
 	case err == nil:
-		q.pulled.Store(true)
+		q.pulls.Add(1)
 	case status(err) == notFound:
-		return nil, nil, q.gone(ctx, q.pulled.Load())
+		return nil, nil, q.gone(ctx, q.pulls.Load() > 0)
 	case status(err) == denied:
 		return nil, nil, fmt.Errorf("%w: grant roles/pubsub.subscriber on it", err)
-	case status(err) != timedOut && !errors.Is(err, context.DeadlineExceeded): // else Check notices an outage
+	case status(err) == timedOut, errors.Is(err, context.DeadlineExceeded) && !q.silent.Load(): // no message has come
+	default:
 		return nil, nil, fmt.Errorf("pull: %w", err)
 	}
 	for i := range result.ReceivedMessages {

@@ -84,7 +84,6 @@ func TestSettings(t *testing.T) {
 		{verb: "get", answer: refuse(403, "PERMISSION_DENIED"), err: "still runs", logged: "pubsub.subscriptions.get"},
 		{verb: "get", answer: refuse(404, "NOT_FOUND"), err: "does not have it"},
 		{verb: "get", answer: refuse(404, "NOT_FOUND"), joined: true, err: "has vanished", lost: true},
-		{verb: "get", answer: refuse(503, "UNAVAILABLE"), err: `subscription "billing": read its settings: UNAVAILABLE`},
 		{verb: "pull", answer: refuse(403, "PERMISSION_DENIED"), err: "roles/pubsub.subscriber"},
 		{verb: "pull", answer: refuse(404, "NOT_FOUND"), joined: true, err: "does not have it"},
 		{verb: "pull", answer: refuse(504, "DEADLINE_EXCEEDED"), err: "still runs"},
@@ -151,8 +150,63 @@ func TestDeadlineIsExtended(t *testing.T) {
 			return answer{}
 		})
 		err := (&sink{storing: time.Minute}).run(t, f)
-		if acks := f.requests("acknowledge"); !says(err, "modifyAckDeadline: UNAVAILABLE") || len(acks) != 1 || acks[0].AckIDs[0] != "a" {
-			t.Errorf("%v: got %v and the acknowledgements %v, want the failed extension and one", settings, err, acks)
+		if acks := f.requests("acknowledge"); !errors.Is(err, errStillRuns) || len(acks) != 1 || acks[0].AckIDs[0] != "a" {
+			t.Errorf("%v: got %v and the acknowledgements %v, want no failure and one", settings, err, acks)
+		}
+	}
+}
+
+func TestFailingSettingsStopNothing(t *testing.T) {
+	for _, takes := range []time.Duration{0, 20 * time.Second} {
+		s := &sink{storing: 2 * time.Second}
+		f := &fake{rule: func(r request) answer {
+			if r.verb == "get" {
+				time.Sleep(takes)
+				return refuse(503, "UNAVAILABLE")
+			}
+			return answer{200, `{"receivedMessages":[{"ackId":"a"}]}`}
+		}}
+		err := s.run(t, f)
+		if n := len(f.requests("acknowledge")); !errors.Is(err, errStillRuns) || n < 100 || strings.Count(s.log.String(), "cannot see") != 1 {
+			t.Errorf("got %v after %d batches, and the log %q; want no failure and one warning", err, n, &s.log)
+		}
+	}
+}
+
+func TestRefusalOutlastsFailingSettings(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := new(fake)
+		source, err := NewSource(f.client(), endpoint, "shop", SourceConfig{})
+		must(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for _, a := range []answer{{200, "{}"}, refuse(503, "UNAVAILABLE")} {
+			f.obey(on("get", a))
+			if err := source.Receive(ctx, new(sink)); !says(err, "does not keep order") {
+				t.Errorf("%v: got %v, want the refusal", a, err)
+			}
+		}
+	})
+}
+
+func TestPassingErrorIsRepeated(t *testing.T) {
+	for _, verb := range []string{"pull", "modifyAckDeadline", "acknowledge"} {
+		for failures, want := range map[int64]string{3: "still runs", 1000: verb + ": UNAVAILABLE"} {
+			var tries, pulls, acks atomic.Int64
+			err := (&sink{storing: 20 * time.Second}).run(t, idle(func(r request) answer {
+				switch {
+				case r.verb == verb && tries.Add(1) <= failures:
+					return refuse(503, "UNAVAILABLE")
+				case r.verb == "pull" && pulls.Add(1) == 1:
+					return answer{200, `{"receivedMessages":[{"ackId":"a"}]}`}
+				case r.verb == "acknowledge":
+					acks.Add(1)
+				}
+				return answer{}
+			}))
+			if !says(err, want) || tries.Load() > 100 || failures == 3 && acks.Load() != 1 {
+				t.Errorf("%s fails %d times: got %v after %d tries and %d acknowledgements, want %q", verb, failures, err, tries.Load(), acks.Load(), want)
+			}
 		}
 	}
 }

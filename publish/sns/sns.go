@@ -6,7 +6,7 @@
 // # What SNS does not promise
 //
 // SNS keeps nothing for later subscribers. The publisher therefore treats a topic without a confirmed subscription as
-// missing. It looks every 30 seconds, and warns if it lacks the right to. It cannot see that SNS drops a
+// missing. It looks every 30 seconds, and warns if it cannot. It cannot see that SNS drops a
 // message because of a filter policy, a deleted queue, or a queue whose policy refuses SNS.
 //
 // # The SDK's configuration
@@ -21,7 +21,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -30,6 +29,7 @@ import (
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/internal/amazon"
+	"github.com/outbox-suite/outbox/publish/internal/audience"
 	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
 	"github.com/outbox-suite/outbox/relay"
@@ -47,7 +47,7 @@ type Config struct {
 	// Standard chooses standard topics, which do not keep order. Default: FIFO topics.
 	Standard bool
 	// MissingGrace is how long an SNS topic may be missing, or lack a subscription. A negative value refuses
-	// its messages at once. Default: 45s.
+	// its messages at once. Default: no limit.
 	MissingGrace time.Duration
 	// PlainHeaders names the message headers that also become message attributes, as for filter policies; "*" means all.
 	// A message with more than ten of them fails permanently.
@@ -62,10 +62,10 @@ func (c Config) TopicName(topic string) string { return amazon.Destination(topic
 
 // Publisher publishes to SNS topics. It is safe for concurrent use.
 type Publisher struct {
-	api       *sns.Client
-	base      string // a topic's ARN without its name
-	shared    *amazon.Publisher
-	audiences sync.Map // *audience by topic
+	api      *sns.Client
+	base     string // a topic's ARN without its name
+	shared   *amazon.Publisher
+	audience audience.Topics
 }
 
 const (
@@ -81,10 +81,11 @@ func New(config aws.Config, cfg Config) (*Publisher, error) {
 	}
 	config, disconnect := amazon.Tune(config)
 	p := &Publisher{api: sns.NewFromConfig(config), base: fmt.Sprintf("arn:%s:sns:%s:%s", partition(config.Region), config.Region, cfg.Account)}
+	p.audience = audience.Topics{Look: p.look, Warn: p.warnBlind, Trust: trustFor}
 	p.shared = &amazon.Publisher{
-		Name: "sns publisher", Noun: "SNS topic", Right: "sns:Publish", MaxName: maxName, RequestBytes: defaultBytes, Send: p.send,
+		Name: "sns publisher", Noun: "SNS topic", Right: "sns:Publish", MaxName: maxName, RequestBytes: defaultBytes, Ready: p.audience.Check, Send: p.send,
 		Source: source, PlainHeaders: cfg.PlainHeaders, Map: cfg.Topic, Standard: cfg.Standard, Logger: cfg.Logger,
-		Missing: missing.Topics{Grace: cfg.MissingGrace}, Credentials: config.Credentials, Disconnect: disconnect, Closed: make(chan struct{}),
+		Missing: missing.Topics{Grace: cmp.Or(cfg.MissingGrace, missing.Forever)}, Credentials: config.Credentials, Disconnect: disconnect, Closed: make(chan struct{}),
 	}
 	return p, nil
 }
@@ -110,9 +111,6 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 }
 
 func (p *Publisher) send(ctx context.Context, topic string, entries []*amazon.Entry) (map[string]*amazon.Failure, error) {
-	if err := p.checkAudience(ctx, topic); err != nil {
-		return nil, err
-	}
 	batch := make([]types.PublishBatchRequestEntry, len(entries))
 	for i, e := range entries {
 		batch[i] = types.PublishBatchRequestEntry{Id: &e.ID, Message: &e.Body, MessageGroupId: e.Group, MessageDeduplicationId: e.Duplicate}
@@ -126,7 +124,7 @@ func (p *Publisher) send(ctx context.Context, topic string, entries []*amazon.En
 	answer, err := p.api.PublishBatch(ctx, &sns.PublishBatchInput{TopicArn: p.arn(topic), PublishBatchRequestEntries: batch})
 	if err != nil {
 		if amazon.Classify(err).Class == amazon.Missing {
-			p.audience(topic).gone.Store(true)
+			p.audience.Forget(topic)
 		}
 		return nil, err
 	}

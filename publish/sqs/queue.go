@@ -14,6 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"github.com/outbox-suite/outbox/publish/internal/amazon"
+	"github.com/outbox-suite/outbox/publish/internal/pull"
+	"github.com/outbox-suite/outbox/publish/internal/seldom"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -25,10 +27,11 @@ const (
 // queue is the [pull.Queue] of one call of Receive.
 type queue struct {
 	SourceConfig
-	client  *client
-	memory  receive.Memory
-	log     *slog.Logger
-	wrapped sync.Once // warns of an envelope
+	client   *client
+	memory   receive.Memory
+	log      *slog.Logger
+	wrapped  sync.Once    // warns of an envelope
+	renewals seldom.Limit // of the connections
 
 	// Only Check uses these.
 	blind    bool      // the queue may not be inspected
@@ -36,8 +39,17 @@ type queue struct {
 	reported string    // the ID of the last loss
 }
 
-func (q *queue) explain(right string, err error) error {
-	return fmt.Errorf("sqs source: queue %s: %w", q.Queue, amazon.Classify(err).Explain(right, q.client.api.Options().Credentials))
+// fail returns the error of a request that needs the right. After an outage, it closes the idle connections.
+func (q *queue) fail(right string, err error) error {
+	f := amazon.Classify(err)
+	if f.Class == amazon.Outage {
+		q.renewals.Do(q.client.disconnect)
+	}
+	err = fmt.Errorf("sqs source: queue %s: %w", q.Queue, f.Explain(right, q.client.api.Options().Credentials))
+	if f.Passing() {
+		return pull.Passing(err)
+	}
+	return err
 }
 
 func (q *queue) Check(ctx context.Context) (int64, error) {
@@ -51,9 +63,9 @@ func (q *queue) Check(ctx context.Context) (int64, error) {
 	if err != nil {
 		q.blind = amazon.Classify(err).Class == amazon.Denied
 		if !q.blind {
-			return 0, q.explain(inspectRight, err)
+			return 0, pull.Passing(q.fail(inspectRight, err)) // a fault of the queue itself stops the readers too
 		}
-		q.log.WarnContext(ctx, "the source cannot see the queue's backlog, settings and losses", "error", q.explain(inspectRight, err))
+		q.log.WarnContext(ctx, "the source cannot see the queue's backlog, settings and losses", "error", q.fail(inspectRight, err))
 		return -1, nil
 	}
 	if q.created.IsZero() {
@@ -93,17 +105,21 @@ func (q *queue) loss(s state, since time.Time) receive.Loss {
 	return receive.Loss{}
 }
 
-func (q *queue) Pull(ctx context.Context) (deliveries []receive.Delivery, handles []string, _ error) {
+func (q *queue) Pull(ctx context.Context, id string) (deliveries []receive.Delivery, handles []string, _ error) {
 	wait := min(q.Visibility, longestWait)
 	ctx, cancel := context.WithTimeout(ctx, wait+timeout)
 	defer cancel()
-	answer, err := q.client.api.ReceiveMessage(ctx, &sqs.ReceiveMessageInput{
+	request := &sqs.ReceiveMessageInput{
 		QueueUrl: q.client.url(q.Queue), MaxNumberOfMessages: amazon.MaxBatch, WaitTimeSeconds: seconds(wait), VisibilityTimeout: seconds(q.Visibility),
 		MessageAttributeNames:       []string{"All"},
 		MessageSystemAttributeNames: []types.MessageSystemAttributeName{types.MessageSystemAttributeNameMessageGroupId},
-	})
+	}
+	if amazon.IsFIFO(q.Queue) {
+		request.ReceiveRequestAttemptId = &id // the next try gets the messages of a lost answer
+	}
+	answer, err := q.client.api.ReceiveMessage(ctx, request)
 	if err != nil {
-		return nil, nil, q.explain("sqs:ReceiveMessage", err)
+		return nil, nil, q.fail("sqs:ReceiveMessage", err)
 	}
 	for i := range answer.Messages {
 		m := &answer.Messages[i]
@@ -126,7 +142,7 @@ func (q *queue) Extend(ctx context.Context, handles []string) error {
 		err = firstFailure(answer.Failed)
 	}
 	if err != nil {
-		return q.explain("sqs:ChangeMessageVisibility", err)
+		return q.fail("sqs:ChangeMessageVisibility", err)
 	}
 	return nil
 }
@@ -143,7 +159,7 @@ func (q *queue) Ack(ctx context.Context, handles []string) error {
 		err = firstFailure(answer.Failed)
 	}
 	if err != nil {
-		return q.explain("sqs:DeleteMessage", err)
+		return q.fail("sqs:DeleteMessage", err)
 	}
 	return nil
 }

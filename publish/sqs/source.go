@@ -111,5 +111,5 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	}
 	defer s.client.disconnect()
 	q := &queue{SourceConfig: s.cfg, client: s.client, memory: receive.MemoryOf(sink), log: cmp.Or(s.cfg.Logger, slog.Default())}
-	return pull.Run(ctx, sink, q, s.cfg.Readers, s.cfg.Visibility)
+	return pull.Run(ctx, sink, q, s.cfg.Readers, s.cfg.Visibility, q.log)
 }

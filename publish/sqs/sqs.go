@@ -26,6 +26,7 @@
 package sqs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -53,7 +54,7 @@ type Config struct {
 	Queue func(topic string) string
 	// Standard chooses standard queues, which do not keep order. Default: FIFO queues.
 	Standard bool
-	// MissingGrace is how long a queue may be missing. A negative value refuses its messages at once. Default: 45s.
+	// MissingGrace is how long a queue may be missing. A negative value refuses its messages at once. Default: no limit.
 	MissingGrace time.Duration
 	// PlainHeaders names the message headers that also become message attributes; "*" means all.
 	// A message with more than ten of them fails permanently.
@@ -85,7 +86,7 @@ func New(config aws.Config, cfg Config) (*Publisher, error) {
 	return &Publisher{c, &amazon.Publisher{
 		Name: "sqs publisher", Noun: "queue", Right: "sqs:SendMessage", MaxName: maxName, RequestBytes: amazon.MaxBytes, Send: c.send,
 		Source: source, PlainHeaders: cfg.PlainHeaders, Map: cfg.Queue, Standard: cfg.Standard, Logger: cfg.Logger,
-		Missing: missing.Topics{Grace: cfg.MissingGrace}, Credentials: config.Credentials, Disconnect: c.disconnect, Closed: make(chan struct{}),
+		Missing: missing.Topics{Grace: cmp.Or(cfg.MissingGrace, missing.Forever)}, Credentials: config.Credentials, Disconnect: c.disconnect, Closed: make(chan struct{}),
 	}}, nil
 }
 

@@ -28,8 +28,8 @@ const account = "123456789012"
 
 // A request is what the tests need of any request.
 type request struct {
-	Action, QueueURL string
-	Entries          []struct{ ID, MessageBody string }
+	Action, QueueURL, ReceiveRequestAttemptID string
+	Entries                                   []struct{ ID, MessageBody string }
 }
 
 // serve returns the configuration for a server that answers with a status and a body.

@@ -45,10 +45,12 @@ var classes = map[string]Class{
 
 	"AccessDenied": Denied, "AuthorizationError": Denied, "NotAuthorized": Denied, "OptInRequired": Denied,
 	"RequestThrottled": Throttled, "Throttled": Throttled, "Throttling": Throttled, "OverLimit": Throttled,
+	"KmsThrottled": Throttled, "KMSThrottling": Throttled, "KMS.Throttling": Throttled,
 	"QueueDoesNotExist": Missing, "NonExistentQueue": Missing, "NotFound": Missing,
 	"BatchRequestTooLong": TooLarge, "InvalidMessageContents": Invalid, "ParameterValueInvalid": Invalid,
 	"InvalidParameter": Mismatch, "InvalidParameterValue": Mismatch, "MissingParameter": Mismatch,
 	"MissingRequiredParameter": Mismatch, "InvalidAddress": Mismatch,
+	"InvalidAction": Mismatch, "UnknownOperation": Mismatch, "UnsupportedOperation": Mismatch,
 }
 
 // A Failure is the failure of a request or of one of its entries. Its text has no secret, and no request id.
@@ -66,6 +68,11 @@ var ErrUnheard error = &Failure{Class: Unheard, text: "it has no confirmed subsc
 
 func (f *Failure) Error() string { return f.text }
 func (f *Failure) Unwrap() error { return f.cause }
+
+// Passing reports whether the same request may soon succeed. Refused credentials are renewed for it.
+func (f *Failure) Passing() bool {
+	return f.Class == Outage || f.Class == Throttled || f.Class == NoLogin || f.Class == BadLogin
+}
 
 // Classify describes an error of the SDK, which must not be nil.
 func Classify(err error) *Failure {
@@ -116,7 +123,7 @@ func Refusal(code, message *string, senderFault bool) *Failure {
 	switch {
 	case f.Class == BadLogin:
 		reason = "" // it may quote the request, with its token
-	case strings.HasPrefix(strings.ToLower(short), "kms"):
+	case f.Class == Other && strings.HasPrefix(strings.ToLower(short), "kms"):
 		f.Class = Encryption
 	case f.Class == Mismatch && (has("must be shorter than") || has("message too long")):
 		f.Class = TooLarge

@@ -10,7 +10,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"github.com/outbox-suite/outbox/internal/quota"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
+	"github.com/outbox-suite/outbox/publish/internal/seldom"
 	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -26,6 +28,8 @@ type Publisher struct {
 	Right string
 	// MaxName limits the name of a destination, and RequestBytes a request with several messages.
 	MaxName, RequestBytes int
+	// Ready returns an error if nothing may be sent to a destination. It may be nil.
+	Ready func(ctx context.Context, destination string) error
 	// Send makes one request. It returns the outcome of each entry that the answer names, by ID.
 	Send func(ctx context.Context, destination string, entries []*Entry) (map[string]*Failure, error)
 
@@ -41,9 +45,10 @@ type Publisher struct {
 	Disconnect  func()
 	Closed      chan struct{}
 
-	once   sync.Once
-	wanted sync.Map // by destination: the first name that has led to it
-	warned sync.Map // by name
+	once     sync.Once
+	renewals seldom.Limit
+	wanted   sync.Map // by destination: the first name that has led to it
+	warned   sync.Map // by name
 }
 
 // Destination returns the name of a topic's destination.
@@ -80,6 +85,15 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 		Describe: func(i int) (string, int) { return destinations[i] + " " + messages[i].Topic, entries[i].bytes },
 		Send: func(ctx context.Context, request []int) error {
 			topic, destination := messages[request[0]].Topic, destinations[request[0]]
+			if p.Ready != nil {
+				if err := p.Ready(ctx, destination); err != nil {
+					return p.judge(ctx, topic, destination, Classify(err))
+				}
+			}
+			request = call.Admit(ctx, request)
+			if len(request) == 0 {
+				return nil
+			}
 			batch := make([]*Entry, len(request))
 			for n, i := range request {
 				batch[n] = &entries[i]
@@ -135,9 +149,14 @@ func (p *Publisher) judge(ctx context.Context, topic, destination string, f *Fai
 	}
 	err := wrap(f.Explain(p.Right, p.Credentials))
 	switch f.Class {
-	case Outage, NoLogin, BadLogin:
+	case Outage:
+		p.renewals.Do(p.Disconnect) // a new connection may lead to another server
 		return relay.Unavailable(err)
-	case Denied, Encryption, Throttled, Mismatch:
+	case NoLogin, BadLogin:
+		return relay.Unavailable(err)
+	case Throttled:
+		return quota.Exceeded(relay.Backpressure(err))
+	case Denied, Encryption, Mismatch:
 		return relay.Backpressure(err)
 	case Missing, Unheard:
 		return p.Missing.Missing(destination, err)

@@ -7,7 +7,10 @@ package pull
 
 import (
 	"context"
+	"crypto/rand"
+	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/passthrough"
@@ -15,31 +18,29 @@ import (
 )
 
 // A Queue is a queue or subscription. Its methods are called concurrently. Each limits its own time,
-// and returns errors that are ready for operators.
+// and returns errors that are ready for operators. After a [Passing] error, the loop repeats the request.
 type Queue interface {
-	// Check returns how many messages wait, or -1 if that is unknown. An error ends the loop.
+	// Check returns how many messages wait, or -1 if that is unknown. An error ends the loop, unless it is passing.
 	Check(ctx context.Context) (waiting int64, err error)
 	// Pull waits a while for messages, and returns them in order with a handle for each. It may return none.
-	Pull(ctx context.Context) (deliveries []receive.Delivery, handles []string, err error)
+	// All tries of one request have the same id.
+	Pull(ctx context.Context, id string) (deliveries []receive.Delivery, handles []string, err error)
 	// Extend starts the messages' deadline anew.
 	Extend(ctx context.Context, handles []string) error
 	// Ack removes the messages. A handle that has expired is no error.
 	Ack(ctx context.Context, handles []string) error
 }
 
-const (
-	checkEvery = 5 * time.Second
-	// lastAck is how long a source that stops goes on to acknowledge what it has stored.
-	lastAck = 2 * time.Second
-)
+// lastAck is how long a source that stops goes on to acknowledge what it has stored.
+const lastAck = 2 * time.Second
 
 // Run implements [receive.Source.Receive] with several readers. The broker lends a message for the time deadline.
 // After a failure Run takes no more messages, and returns once it has finished with those that it has.
-func Run(ctx context.Context, sink receive.Sink, q Queue, readers int, deadline time.Duration) error {
+func Run(ctx context.Context, sink receive.Sink, q Queue, readers int, deadline time.Duration, log *slog.Logger) error {
 	taking, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	l := loop{q, sink, deadline, stop}
-	if err := l.check(ctx); err != nil {
+	l := &loop{queue: q, sink: sink, deadline: deadline, log: log, stop: stop}
+	if err := l.firstCheck(ctx); err != nil {
 		return err
 	}
 	var all sync.WaitGroup
@@ -59,21 +60,16 @@ type loop struct {
 	queue    Queue
 	sink     receive.Sink
 	deadline time.Duration
+	log      *slog.Logger
 	stop     func(error) // ends the taking of messages
-}
-
-func (l loop) check(ctx context.Context) error {
-	waiting, err := l.queue.Check(ctx)
-	if err == nil {
-		l.sink.Waiting(waiting)
-	}
-	return err
+	answered atomic.Bool // a check or a pull has succeeded
+	warned   time.Time   // when a failed check was last logged
 }
 
 // read takes, stores and acknowledges one batch after another, until taking ends or something fails.
-func (l loop) read(ctx, taking context.Context) error {
+func (l *loop) read(ctx, taking context.Context) error {
 	for taking.Err() == nil {
-		deliveries, handles, err := l.queue.Pull(taking)
+		deliveries, handles, err := l.pull(taking)
 		if err != nil {
 			return err
 		}
@@ -90,8 +86,20 @@ func (l loop) read(ctx, taking context.Context) error {
 	return nil
 }
 
+func (l *loop) pull(ctx context.Context) (deliveries []receive.Delivery, handles []string, err error) {
+	id := rand.Text()
+	err = l.repeat(ctx, func() (err error) {
+		deliveries, handles, err = l.queue.Pull(ctx, id)
+		return err
+	})
+	if err == nil {
+		l.answered.Store(true)
+	}
+	return deliveries, handles, err
+}
+
 // store stores a batch, and extends its deadline for as long as that takes.
-func (l loop) store(ctx context.Context, deliveries []receive.Delivery, handles []string) error {
+func (l *loop) store(ctx context.Context, deliveries []receive.Delivery, handles []string) error {
 	storing, stored := context.WithCancel(ctx)
 	var extender sync.WaitGroup
 	defer extender.Wait()
@@ -99,9 +107,7 @@ func (l loop) store(ctx context.Context, deliveries []receive.Delivery, handles 
 	extender.Go(func() {
 		// After a failure the next try may still be in time.
 		every(storing, l.deadline/4, func() {
-			ctx, cancel := context.WithTimeout(storing, l.deadline/2)
-			defer cancel()
-			if err := l.queue.Extend(ctx, handles); storing.Err() == nil && err != nil {
+			if err := l.extend(storing, handles); storing.Err() == nil && err != nil {
 				l.stop(err)
 			}
 		})
@@ -112,12 +118,20 @@ func (l loop) store(ctx context.Context, deliveries []receive.Delivery, handles 
 	return l.sink.Store(passthrough.WithInsist(ctx), deliveries) // the sink may wrap a receiver's
 }
 
+func (l *loop) extend(ctx context.Context, handles []string) error {
+	return l.repeat(ctx, func() error {
+		ctx, cancel := context.WithTimeout(ctx, l.deadline/2)
+		defer cancel()
+		return l.queue.Extend(ctx, handles)
+	})
+}
+
 // ack outlasts ctx a little. Otherwise each stop would hold up the batch's keys until its deadline.
-func (l loop) ack(ctx context.Context, handles []string) error {
+func (l *loop) ack(ctx context.Context, handles []string) error {
 	acking, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(lastAck, cancel) })()
-	return l.queue.Ack(acking, handles)
+	return l.repeat(acking, func() error { return l.queue.Ack(acking, handles) })
 }
 
 // every calls f at an interval, until ctx ends.

@@ -3,6 +3,7 @@ package pull_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"testing"
 	"time"
@@ -35,7 +36,7 @@ func (q *queue) Check(context.Context) (n int64, err error) {
 	return -1, err
 }
 
-func (q *queue) Pull(ctx context.Context) (deliveries []receive.Delivery, handles []string, _ error) {
+func (q *queue) Pull(ctx context.Context, _ string) (deliveries []receive.Delivery, handles []string, _ error) {
 	select {
 	case <-ctx.Done():
 		return nil, nil, ctx.Err()
@@ -117,7 +118,7 @@ func TestWaitingSpendsNoDelivery(t *testing.T) {
 				defer cancel()
 				var q queue
 				time.AfterFunc(time.Minute, func() { q.with(func() { c.fault(&q) }) })
-				if err := pull.Run(ctx, c.sink, &q, 3, deadline); !errors.Is(err, c.want) || q.deliveries != 1 || !q.acked {
+				if err := pull.Run(ctx, c.sink, &q, 3, deadline, slog.Default()); !errors.Is(err, c.want) || q.deliveries != 1 || !q.acked {
 					t.Errorf("got %v after %d deliveries (acknowledged: %v), want %v after one that is acknowledged", err, q.deliveries, q.acked, c.want)
 				}
 			})
@@ -128,7 +129,7 @@ func TestWaitingSpendsNoDelivery(t *testing.T) {
 func TestRefusedBatchIsNotAcknowledged(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var q queue
-		if err := pull.Run(t.Context(), sink(refuse), &q, 3, deadline); !errors.Is(err, errDown) || q.acked {
+		if err := pull.Run(t.Context(), sink(refuse), &q, 3, deadline, slog.Default()); !errors.Is(err, errDown) || q.acked {
 			t.Errorf("got %v (acknowledged: %v), want the sink's error and no acknowledgement", err, q.acked)
 		}
 	})
@@ -137,7 +138,7 @@ func TestRefusedBatchIsNotAcknowledged(t *testing.T) {
 func TestRefusedQueueIsNotRead(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		q := queue{checkErr: errDown}
-		if err := pull.Run(t.Context(), sink(refuse), &q, 3, deadline); !errors.Is(err, errDown) || q.deliveries != 0 {
+		if err := pull.Run(t.Context(), sink(refuse), &q, 3, deadline, slog.Default()); !errors.Is(err, errDown) || q.deliveries != 0 {
 			t.Errorf("got %v after %d deliveries, want the check's error and none", err, q.deliveries)
 		}
 	})
@@ -148,7 +149,7 @@ func TestStopAcknowledgesWhatIsStored(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		var q queue
-		if _ = pull.Run(ctx, sink(func(context.Context) error { stop(); return nil }), &q, 1, deadline); !q.acked {
+		if _ = pull.Run(ctx, sink(func(context.Context) error { stop(); return nil }), &q, 1, deadline, slog.Default()); !q.acked {
 			t.Error("the stored message was not acknowledged")
 		}
 	})

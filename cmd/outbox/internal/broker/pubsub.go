@@ -25,7 +25,7 @@ var pubsubNames = optionNames{
 // openPubSub returns a Pub/Sub publisher. docs/publishers/pubsub.md lists the options.
 func openPubSub(b *brokerURL, source string) (relay.Publisher, error) {
 	client, endpoint, project := pubsubProject(b)
-	cfg := pubsub.Config{Source: source, Topic: b.destination("topic"), PlainHeaders: b.list("plain_headers"), MissingGrace: b.duration("missing_grace")}
+	cfg := pubsub.Config{Source: source, Topic: b.destination("topic"), PlainHeaders: b.list("plain_headers"), MissingGrace: b.duration("missing_grace"), Logger: b.log}
 	if b.err != nil {
 		return nil, b.err
 	}
