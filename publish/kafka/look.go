@@ -7,6 +7,7 @@ import (
 )
 
 // blindLooks is how many looks in a row may fail to get the group's offsets, as while its coordinator changes.
+// After that the member warns. It reads on, since its cursors do not depend on those offsets.
 const blindLooks = 2
 
 // watch looks at the partitions until ctx ends, no broker answers or the topics change. It goes on while Store waits.
@@ -24,9 +25,12 @@ func (m *member) watch(ctx context.Context) error {
 		case <-time.After(lookEvery):
 		}
 		s, err := m.survey(ctx)
-		if lacksOffsets(err) && blind < blindLooks {
+		if lacksOffsets(err) {
 			blind++
-			m.waiting(ctx, -1)
+			if blind <= blindLooks {
+				err = nil
+			}
+			m.waiting(ctx, -1, err)
 			continue
 		}
 		if err != nil {
@@ -58,15 +62,16 @@ func (m *member) report(ctx context.Context, s *survey) error {
 	if lag == 0 && anchored < len(s.commits) {
 		lag = -1
 	}
-	m.waiting(ctx, lag)
+	m.waiting(ctx, lag, nil)
 	return nil
 }
 
-func (m *member) waiting(ctx context.Context, lag int64) {
+// waiting passes the lag and all warnings to the sink. The look's own warning may be nil.
+func (m *member) waiting(ctx context.Context, lag int64, warning error) {
 	if ctx.Err() != nil {
 		return
 	}
-	m.sink.Warn(errors.Join(m.absent, m.source.commits.failure()))
+	m.sink.Warn(errors.Join(m.absent, m.source.commits.failure(), warning))
 	if m.connected {
 		m.sink.Waiting(lag)
 	}

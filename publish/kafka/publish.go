@@ -68,6 +68,10 @@ func (c *call) send(ctx context.Context, k *client, wave []int) error {
 		k.drop()
 		return stopped(ctx, why)
 	}
+	wave = c.Admit(ctx, wave)
+	if len(wave) == 0 {
+		return nil
+	}
 	records := make([]*kgo.Record, len(wave))
 	for n, i := range wave {
 		r := *c.records[i].Record // the client takes ownership of the copy

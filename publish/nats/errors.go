@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/outbox-suite/outbox/internal/quota"
 	"github.com/outbox-suite/outbox/internal/redact"
 	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
@@ -105,7 +106,9 @@ func explainCode(api *jetstream.APIError, failed error, topic, stream string) er
 		return fmt.Errorf("%w: %w", failed, errOnlyID)
 	case codeStreamSealed:
 		return relay.Permanent(fmt.Errorf("%w: give the topic another stream", failed))
-	case codeAccountLimit, codeStoreFailed, codeTooManyRequests:
+	case codeTooManyRequests:
+		return quota.Exceeded(relay.Backpressure(fmt.Errorf("%w: the stream cannot store messages this fast", failed)))
+	case codeAccountLimit, codeStoreFailed:
 		if strings.HasSuffix(api.Description, " large") { // too large for the file store, so a retry cannot help
 			return relay.Permanent(fmt.Errorf("%w: store the payload elsewhere", failed))
 		}

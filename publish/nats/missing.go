@@ -38,7 +38,7 @@ func (p *Publisher) whyNoStream(ctx context.Context, topic, subject string) erro
 	}
 	failed := fmt.Errorf("nats publisher: topic %q: no stream answers for subject %q, and the server does not say why: %w", topic, subject, redact.URL(err))
 	if p.mayNotAsk("STREAM.NAMES") {
-		return fmt.Errorf("%w: the user needs the permission to publish to $JS.API.STREAM.NAMES", failed)
+		return relay.Backpressure(fmt.Errorf("%w: the user needs the permission to publish to $JS.API.STREAM.NAMES", failed))
 	}
 	// A cluster that has lost its majority does not answer, so treat this as an outage.
 	return relay.Unavailable(failed)

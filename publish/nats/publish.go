@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -48,7 +50,7 @@ func (p *Publisher) publish(ctx context.Context, messages []relay.Message, encod
 		msg, err := encode(&messages[i])
 		errs[i] = err
 		if err == nil {
-			ready = append(ready, prepared{i, msg})
+			ready = append(ready, prepared{i, msg, messages[i].Deadline})
 		}
 	}
 	sent := make(chan sending, len(ready))
@@ -70,8 +72,9 @@ func (p *Publisher) publish(ctx context.Context, messages []relay.Message, encod
 
 // prepared is an encoded message.
 type prepared struct {
-	place int
-	msg   *nats.Msg
+	place    int
+	msg      *nats.Msg
+	deadline time.Time
 }
 
 // sending is the result of handing one message to the client: a pending acknowledgement or an error.
@@ -87,12 +90,12 @@ type sending struct {
 func (p *Publisher) send(ctx context.Context, messages []prepared, sent chan<- sending) {
 	for _, m := range messages {
 		s := sending{prepared: m}
-		s.ack, s.slot, s.err = p.hand(ctx, m.msg)
+		s.ack, s.slot, s.err = p.hand(ctx, m)
 		sent <- s
 	}
 }
 
-func (p *Publisher) hand(ctx context.Context, msg *nats.Msg) (ack jetstream.PubAckFuture, slot bool, err error) {
+func (p *Publisher) hand(ctx context.Context, m prepared) (ack jetstream.PubAckFuture, slot bool, err error) {
 	select {
 	case p.window <- struct{}{}:
 	case <-ctx.Done():
@@ -106,7 +109,11 @@ func (p *Publisher) hand(ctx context.Context, msg *nats.Msg) (ack jetstream.PubA
 	if !p.conn.IsConnected() {
 		return nil, true, errDisconnected
 	}
-	ack, err = p.js.PublishMsgAsync(msg, jetstream.WithRetryAttempts(0))
+	allowed := passthrough.PermitOf(ctx).Use(m.deadline)
+	if !allowed {
+		return nil, true, passthrough.ErrRecalled
+	}
+	ack, err = p.js.PublishMsgAsync(m.msg, jetstream.WithRetryAttempts(0))
 	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
 		// Only part of a message was written, so the connection cannot carry further messages.
 		_ = p.conn.ForceReconnect()

@@ -58,8 +58,12 @@ func (c *call) send(ctx context.Context, s *slot, wave []int) error {
 		return err
 	}
 	wave, err = c.prepare(ctx, ch.conn, wave)
-	if err != nil || len(wave) == 0 {
+	if err != nil {
 		return err
+	}
+	wave = c.Admit(ctx, wave)
+	if len(wave) == 0 {
+		return nil
 	}
 	sent := make([]*publishing, len(wave))
 	for n, i := range wave {

@@ -18,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/sinktest"
+	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/publish/sourcetest"
 	"github.com/outbox-suite/outbox/test/internal/kafkatest"
@@ -306,4 +307,30 @@ func TestSourceConfigIsChecked(t *testing.T) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
+}
+
+func TestSourceReadsOnWithoutOffsets(t *testing.T) {
+	long.Nightly(t, "waits for four looks")
+	c, r, sink := orders(t)
+	k := r.open(t)
+	count(t, k, "orders", 0, 1)
+	in := sink.Start(t, r.source(t, "orders"))
+	awaitPosition(t, c, in, 1)
+	var repaired atomic.Bool
+	c.ControlKey(kmsg.OffsetFetch.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		answer := request.ResponseKind().(*kmsg.OffsetFetchResponse)
+		answer.Groups = []kmsg.OffsetFetchResponseGroup{{Group: "billing", ErrorCode: kerr.UnknownServerError.Code}}
+		return answer, nil, !repaired.Load()
+	})
+	in.Until(t, "a warning", in.Warned.Load)
+	count(t, k, "orders", 1, 2)
+	awaitPosition(t, c, in, 2)
+	repaired.Store(true)
+	in.Until(t, "the warning to end", func() bool { return !in.Warned.Load() })
+}
+
+func TestLateMessageIsRecalled(t *testing.T) {
+	_, r, _ := orders(t)
+	suite.Recalls(t, connect(t, r, kafka.Config{}), "orders")
 }

@@ -259,6 +259,10 @@ func TestPermissions(t *testing.T) {
 	}
 	pauses(dial(t, b, nats.Config{}, narrow), topic, "inbox prefix")
 	p := dial(t, b, nats.Config{}, narrow, natsgo.CustomInboxPrefix("mine"))
+	if err := suite.Publish(t, p, message("topic.without.stream"))[0]; !relay.IsUnavailable(err) || says(err, "STREAM.NAMES") != nil {
+		t.Errorf("got %v, want an outage that names the permission", err)
+	}
+	suite.Recalls(t, p, topic)
 	pauses(p, "other", `may not publish to "other"`)
 	if found, err := p.Probe(t.Context()); err != nil || !strings.Contains(found.Summary, "no permission") {
 		t.Errorf("Probe = %+v, %v, want a summary that mentions the missing permission", found, err)
