@@ -13,6 +13,7 @@ import (
 type call struct {
 	class.Call
 	items []*window.Item
+	keys  int
 }
 
 // startCall starts a call of the publisher in the background.
@@ -58,7 +59,8 @@ func (d *driver) startCall(h *hold, q *window.Queue, items []*window.Item) *call
 
 // addCall counts a call against its lane, flow and rate limits. It moves the lane and the queue to the end of the line.
 func (d *driver) addCall(h *hold, q *window.Queue, items []*window.Item) *call {
-	c := &call{Call: q.Flow.Begin(d.now), items: items}
+	c := &call{Call: q.Flow.Begin(d.now), items: items, keys: countKeys(items)}
+	q.Flow.Class.Throttle.Begin(d.now, c.keys)
 	h.calls = append(h.calls, c)
 	h.turn.called = true
 	h.window.Served(q)

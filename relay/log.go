@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/quota"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/text"
@@ -178,6 +179,10 @@ func (l *Log) attempted(e Attempted) {
 	}
 	l.log.Debug("publish failed", "lane", e.Lane, "messages", len(e.Messages), "failed", failed, "took", e.Took)
 	for _, err := range e.Errors {
+		if quota.IsExceeded(err) {
+			l.repeats.add(lineKind{slog.LevelWarn, "broker throttles the relay", ""}, "error", err)
+			return
+		}
 		if p, ok := errors.AsType[*PanicError](err); ok {
 			l.repeats.add(lineKind{slog.LevelError, "publisher panicked", ""}, "lane", e.Lane, "messages", len(e.Messages), "error", err, "stack", string(p.Stack))
 			return

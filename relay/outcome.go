@@ -23,6 +23,7 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 	if errors.Is(errs[0], optional.ErrStale) {
 		d.lose(h)
 	}
+	d.noteQuota(c, errs)
 	w := &h.window
 	early := passedEarly(c.items, errs)
 	for i, it := range c.items {
@@ -83,6 +84,8 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 	case postponed:
 		f.Class.Answered(d.now)
 		d.park(h, it, err, delay)
+	case d.waitsForQuota(it, err):
+		it.Throttled++
 	case unavailable || timeout && !f.Class.CountsTimeouts:
 		f.Fail(timeout)
 		outage := class.Outage{Err: err, Began: c.Began, Local: !unavailable || IsBackpressure(err)}

@@ -148,6 +148,8 @@ func (d *driver) flowHasRoom(h *hold, q *window.Queue) bool {
 		return false
 	case !d.reachedOrSetTimer(at): // failures have lowered its limit, and calls beyond that are spaced out
 		return false
+	case !d.reachedOrSetTimer(f.Class.Throttle.NextCall(d.now)): // its broker's quota is used up
+		return false
 	case isProbe && !f.Idle(): // an open breaker lets one retry through at a time
 		return false
 	case d.relay.ordered: // the lane has few calls, and flows that time out must not take them all
@@ -201,6 +203,8 @@ func (d *driver) take(h *hold, q *window.Queue) []*window.Item {
 		return q.Take(1)
 	case r.serial != nil && r.serial.OneByOne(q.Topic):
 		return q.Take(1)
+	case q.Flow.Class.Throttle.On(d.now):
+		return d.takeThrottled(q, most)
 	case r.ordered:
 		return d.takeOrdered(&h.window, q, most)
 	default: // spread the messages over the free calls
@@ -218,7 +222,7 @@ func (d *driver) takeOrdered(w *window.Window, q *window.Queue, most int) []*win
 		switch {
 		case it.Kind != q.Kind, it.Gate != q.Gate:
 			return false
-		case d.expired(it), f.Class.IsHandler():
+		case d.expired(it), f.Class.IsHandler(), f.Class.Throttle.On(d.now):
 			return false
 		case f == q.Flow:
 			return true

@@ -10,6 +10,8 @@ type Class struct {
 	Traits
 	// Cause is the last failure that tripped the class's breaker.
 	Cause error
+	// Throttle limits the class while its broker's quota is used up.
+	Throttle Throttle
 
 	set                      *Set
 	topic                    string // the topic of its first message

@@ -87,8 +87,11 @@ func (f *Flow) Failed() bool { return f.failed }
 // Hung reports whether the flow's last message timed out.
 func (f *Flow) Hung() bool { return f.hung }
 
-// Stuck reports whether the flow's own calls keep its messages waiting, because they fail or are slow.
+// Stuck reports whether the flow's own calls keep its messages waiting, because they fail, are slow or are throttled.
 func (f *Flow) Stuck(now time.Time) bool {
+	if f.Class.Throttle.lasts(now) {
+		return true
+	}
 	return (f.calls > 0 || f.hung) && now.Sub(f.moved) >= stuckAfter
 }
 

@@ -57,6 +57,8 @@ type Item struct {
 	Mark func() error
 	// Part numbers the half of a failed batch that the item is in, or is 0.
 	Part int
+	// Throttled counts the tries that the broker has refused for its quota.
+	Throttled int
 	// Deadline is by the database's clock, or zero.
 	Deadline time.Time
 	// Shelf goes with the outcome Shelved.
