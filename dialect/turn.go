@@ -2,6 +2,7 @@ package dialect
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"time"
 )
@@ -32,6 +33,9 @@ type Limit struct {
 	// Depth is how many held rows of each key [Turn.Due] should return even if they take the place of later retry
 	// rows. A settle then promotes fewer rows. If an engine ignores Depth, a parked backlog drains more slowly.
 	Depth int
+	// Shelf, if valid, names a shelf whose rule has ended. [Turn.Due] should treat its rows as due after all others, which saves
+	// [Controller.Unshelve] a write for each. Paused and PausedTypes are then empty. An engine may ignore Shelf.
+	Shelf sql.Null[int]
 }
 
 // TopicType selects the messages of one type within one topic.
@@ -63,7 +67,8 @@ type Row struct {
 	// Blocked reports whether a parked row blocks this ready row's key. If so, the payload
 	// may be omitted.
 	Blocked bool
-	// Overdue is how long a retry row has been due, by the database's clock. Only [Turn.Due] sets it. It is 0 for a held row.
+	// Overdue is how long a retry row has been due, by the database's clock. Only [Turn.Due] sets it. It is 0 for a held row,
+	// and at most 0 for a row of [Limit.Shelf].
 	Overdue time.Duration
 	// LastReason is the [Failure.Reason] that was last stored with a parked row. Only [Turn.Due] sets it.
 	LastReason string

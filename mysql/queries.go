@@ -419,12 +419,15 @@ SELECT n.place, p.headers, CASE WHEN n.wanted = 1 THEN p.payload END
 FROM ` + bodyList + `
 STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.lane = ? AND p.pos = n.place`
 
-const dueHeadsSQL = `
--- Lists due retries, oldest first, and whether their keys have held rows.
-SELECT p.pos, p.seq, p.key_hash,
+// headColumns describes a retry, and says whether its key has held rows.
+const headColumns = `p.pos, p.seq, p.key_hash,
     (SELECT 1 FROM {parked} AS h FORCE INDEX ({name:parked_key})
      WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' LIMIT 1) IS NOT NULL,
-    LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
+    LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)`
+
+const dueHeadsSQL = `
+-- Lists due retries, oldest first.
+SELECT ` + headColumns + `
 FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
 WHERE p.lane = ? AND p.state = 'retry' AND p.available_at <= UTC_TIMESTAMP(6){filter}
 ORDER BY p.available_at, p.pos
@@ -1061,13 +1064,20 @@ FROM (
 STRAIGHT_JOIN {lane} AS l ON l.lane = o.lane
 ORDER BY l.lane`
 
-const unshelveSQL = `
--- Lists the first rows of a shelf after the fence. requeueWaiting then makes them due.
-SELECT p.pos FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+// firstOfShelf selects the first rows of a shelf.
+const firstOfShelf = `
+FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
 WHERE p.lane = ? AND p.state = 'retry' AND ` + uncovered + `
   AND p.available_at >= ` + firstShelf + ` + INTERVAL ? MICROSECOND AND p.available_at < ` + firstShelf + ` + INTERVAL ? MICROSECOND
 ORDER BY p.available_at, p.pos
 LIMIT ?`
+
+const shelfHeadsSQL = `
+SELECT ` + headColumns + firstOfShelf
+
+const unshelveSQL = `
+-- Lists the first rows of a shelf after the fence. requeueWaiting then makes them due.
+SELECT p.pos` + firstOfShelf
 
 // migrateLock admits one migration per server. It belongs to the session, so it survives
 // DDL's implicit commits.
@@ -1196,7 +1206,7 @@ type statements struct {
 	dueScheduled, surface, surfacedTwice, deleteParked         string
 	readyCount, ready, readyFew                                string
 	readyBodies, parkedBodies                                  string
-	dueBarrier, dueHeld, readParked                            string
+	dueBarrier, shelfHeads, dueHeld, readParked                string
 	settle, keysOfReady, keysOfParked                          string
 	archiveReady, archiveOne, archiveParked                    string
 	archiveRound, deleteRound                                  string
@@ -1244,7 +1254,7 @@ func render(t dialect.Tables) statements {
 		insert: x(insertSQL), schedule: x(scheduleSQL),
 		dueScheduled: x(dueScheduledSQL), surface: x(surfaceSQL), surfacedTwice: x(surfacedTwiceSQL), deleteParked: x(deleteParkedSQL),
 		readyCount: x(readyCountSQL), ready: x(readySQL), readyFew: x(readyFewSQL), readyBodies: x(readyBodiesSQL), parkedBodies: x(parkedBodiesSQL),
-		readyExcept: f(readyExceptSQL), dueHeads: f(dueHeadsSQL), dueBarrier: x(dueBarrierSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
+		readyExcept: f(readyExceptSQL), dueHeads: f(dueHeadsSQL), dueBarrier: x(dueBarrierSQL), shelfHeads: x(shelfHeadsSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
 		settle: x(settleSQL), keysOfReady: x(keysOfReadySQL), keysOfParked: x(keysOfParkedSQL),
 		archiveReady: x(archiveReadySQL), archiveOne: x(archiveOneSQL), archiveParked: x(archiveParkedSQL), fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL),
 		readRound: f(readRoundSQL), fenceRound: f(fenceRoundSQL), renewRound: f(renewRoundSQL), archiveRound: x(archiveRoundSQL), deleteRound: x(deleteRoundSQL),

@@ -160,6 +160,12 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 	filter := dueFilter(limit)
 	err = read(ctx, db, func(tx *sql.Tx) error {
 		heads, err := sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeads.With(filter), filter.Between([]any{lane}, limit.Rows)...)
+		if err != nil {
+			return err
+		}
+		heads, err = sqlstore.AddShelved(heads, limit, func(shelf, n int) ([]sqlstore.Due, error) {
+			return sqlstore.Query(ctx, tx, dueColumns, s.sql.shelfHeads, lane, shelfOffset(shelf), shelfOffset(shelf+1), n)
+		})
 		if err != nil || len(heads) == 0 {
 			return err
 		}

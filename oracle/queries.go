@@ -282,17 +282,23 @@ const placeColumns = `p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers
 // heldKeys is how many copies of dueHeldSQL one statement has, each for one key.
 const heldKeys = 8
 
-// dueHeadsSQL scans parked_due_at and checks parked_key for a held row of each key.
-const dueHeadsSQL = `
+// headsWhere scans parked_due_at and checks parked_key for a held row of each key.
+const headsWhere = `
 SELECT c.pos, c.seq, c.key_hash, c.weight, c.followed FROM (
   SELECT /*+ INDEX(p (state lane available_at)) */ ` + placeColumns + `,
     CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(h (lane key_hash state)) */ 1 FROM {parked} h
       WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 3) THEN 1 ELSE 0 END AS followed
   FROM {parked} p
-  WHERE p.state = 2 AND p.lane = ? AND p.available_at <= ` + now + `{filter}
+  WHERE p.state = 2 AND p.lane = ? AND `
+
+const firstHeads = `
   ORDER BY p.available_at, p.pos
 ) c
 WHERE ROWNUM <= ?`
+
+const dueHeadsSQL = headsWhere + `p.available_at <= ` + now + `{filter}` + firstHeads
+
+const shelfHeadsSQL = headsWhere + `p.available_at >= ` + farInstant + ` AND p.available_at < ` + farInstant + firstHeads
 
 // dueHeldSQL reads a key's first held rows from parked_key, up to its next row in
 // parked_blocked.
@@ -1035,7 +1041,7 @@ type statements struct {
 	insert, schedule, cancel                                string
 	dueScheduled, surface, surfacedTwice, deleteParked      string
 	chooseReady                                             string
-	dueHeld                                                 string
+	shelfHeads, dueHeld                                     string
 	settle                                                  string
 	archiveReady, archiveParked, fail, failParked, hold     string
 	expireReady, expireParked                               string
@@ -1098,7 +1104,7 @@ func render(t dialect.Tables) statements {
 		insert: x(insertSQL), schedule: x(scheduleSQL), cancel: x(cancelSQL),
 		dueScheduled: x(dueScheduledSQL), surface: x(surfaceSQL), surfacedTwice: x(surfacedTwiceSQL), deleteParked: x(deleteParkedSQL),
 		chooseReady: x(chooseReadySQL), chooseExcept: f(chooseExceptSQL), ready: f(readySQL),
-		dueHeads: f(dueHeadsSQL), dueHeld: x(dueHeldSQL + strings.Repeat("\nUNION ALL"+dueHeldSQL, heldKeys-1)),
+		dueHeads: f(dueHeadsSQL), shelfHeads: x(shelfHeadsSQL), dueHeld: x(dueHeldSQL + strings.Repeat("\nUNION ALL"+dueHeldSQL, heldKeys-1)),
 		settle:       x(settleSQL),
 		archiveReady: x(archiveReadySQL), archiveParked: x(archiveParkedSQL), fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL),
 		expireReady: x(expireReadySQL), expireParked: x(expireParkedSQL),

@@ -134,6 +134,12 @@ func (s *store) chooseDue(ctx context.Context, tx *sql.Tx, lane int, limit diale
 	if err != nil {
 		return nil, err
 	}
+	heads, err = sqlstore.AddShelved(heads, limit, func(shelf, n int) ([]sqlstore.Due, error) {
+		return sqlstore.Query(ctx, tx, dueColumns, s.sql.shelfHeads, lane, sqlstore.ShelfStart(shelf), sqlstore.ShelfStart(shelf+1), n)
+	})
+	if err != nil {
+		return nil, err
+	}
 	return sqlstore.ChooseDue(heads, limit, func(heads []sqlstore.Due, each int) ([]sqlstore.Due, error) {
 		return s.heldAfter(ctx, tx, lane, heads, each)
 	})

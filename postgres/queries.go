@@ -346,9 +346,10 @@ const dueSQL = `
 -- Reads heads by parked_due_at, and passes the keys in $4, the topics in $5 and the pairs of
 -- topic and type in $6 and $7. After a blocking head come its key's held rows, by parked_key,
 -- up to the next blocking row. Held rows share what the heads leave of the limit, or else reach the depth, $8.
+-- The heads of the shelf from $9 to $10 come last.
 WITH head AS MATERIALIZED (
     SELECT h.pos, h.key_hash, h.blocking, row_number() OVER (ORDER BY h.available_at, h.pos) AS place
-    FROM (
+    FROM ((
         SELECT p.pos, p.key_hash, p.blocking, p.available_at FROM {parked} AS p, ` + thousandSQL + `
         WHERE p.lane = $1::int AND p.state = 'retry' AND p.available_at <= statement_timestamp()
           AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
@@ -356,7 +357,14 @@ WITH head AS MATERIALIZED (
           AND ((p.topic, p.type) IN (SELECT unnest($6::text[]), unnest($7::text[]))) IS NOT TRUE
         ORDER BY p.available_at
         LIMIT $2::bigint
-    ) AS h
+    ) UNION ALL (
+        SELECT p.pos, p.key_hash, p.blocking, p.available_at FROM {parked} AS p, ` + thousandSQL + `
+        WHERE p.lane = $1::int AND p.state = 'retry'
+          AND p.available_at >= (SELECT to_timestamp($9::bigint)) AND p.available_at < (SELECT to_timestamp($10::bigint))
+          AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
+        ORDER BY p.available_at
+        LIMIT $2::bigint
+    ) LIMIT $2::bigint) AS h
 ), share AS MATERIALIZED (
     SELECT $2::bigint - count(*) AS rest,
         greatest($8::bigint, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking))) AS each
@@ -547,18 +555,18 @@ const promoteSQL = `
 -- Makes the first row of each key its head again. Two rows a key are looked
 -- at: the first that blocks, by parked_blocked, and the first that is held, by
 -- parked_key. Runs under the lane row's lock, in every transaction that changed
--- parked rows of these keys.
+-- parked rows of these keys. $3 is false if it only deleted rows.
 WITH first AS MATERIALIZED (
     SELECT k.key_hash, b.seq AS blocking_seq, h.pos AS held_pos, h.seq AS held_seq
     FROM unnest($2::bigint[]) AS k(key_hash)
     LEFT JOIN LATERAL (
-        SELECT p.seq FROM {parked} AS p, ` + thousandSQL + `
-        WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.blocking
-        ORDER BY p.seq LIMIT 1) AS b ON true
-    LEFT JOIN LATERAL (
         SELECT p.pos, p.seq FROM {parked} AS p, ` + thousandSQL + `
         WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.state = 'held'
         ORDER BY p.seq LIMIT 1) AS h ON true
+    LEFT JOIN LATERAL (
+        SELECT p.seq FROM {parked} AS p, ` + thousandSQL + `
+        WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.blocking AND ($3::bool OR h.pos IS NOT NULL)
+        ORDER BY p.seq LIMIT 1) AS b ON true
 ), promoted AS (
     UPDATE {parked} AS p
     SET state = 'retry', blocking = true, available_at = clock_timestamp()

@@ -35,6 +35,11 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 	for _, paused := range limit.PausedTypes {
 		topics, types = append(topics, paused.Topic), append(types, paused.Type)
 	}
+	var from, to int64
+	if limit.Shelf.Valid {
+		from = shelfStart(limit.Shelf.V)
+		to = shelfStart(limit.Shelf.V + 1)
+	}
 	return messages(ctx, s.on(db), batchOf{lane, limit, dueColumns, decodeDue}, s.sql.due,
-		lane, limit.Rows, sqlstore.MaxBytes(limit), limit.Except, limit.Paused, topics, types, limit.Depth)
+		lane, limit.Rows, sqlstore.MaxBytes(limit), limit.Except, limit.Paused, topics, types, limit.Depth, from, to)
 }

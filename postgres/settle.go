@@ -88,16 +88,22 @@ func (s *store) settleParked(ctx context.Context, tx *sql.Tx, lane int, t dialec
 		}
 		keys = append(keys, changed...)
 	}
-	return s.promote(ctx, tx, lane, keys)
+	return s.chooseHeads(ctx, tx, lane, keys, sqlstore.Parks(t))
 }
 
 // promote makes the first row of each key its head. The caller holds the lane row's lock, and has run noScanSQL.
 func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
+	const mayDemote = true
+	return s.chooseHeads(ctx, tx, lane, keys, mayDemote)
+}
+
+// chooseHeads is promote, and saves a lookup for each key if no head can need demoting.
+func (s *store) chooseHeads(ctx context.Context, tx *sql.Tx, lane int, keys []int64, mayDemote bool) error {
 	if len(keys) == 0 {
 		return nil
 	}
 	slices.Sort(keys)
-	_, err := exec(ctx, tx, s.sql.promote, lane, slices.Compact(keys))
+	_, err := exec(ctx, tx, s.sql.promote, lane, slices.Compact(keys), mayDemote)
 	return err
 }
 

@@ -103,7 +103,8 @@ const fewSuspects = 16
 func (d *driver) takeSuspects(q *window.Queue) []*window.Item {
 	const parked = true
 	fits := func(it *window.Item) bool {
-		return mayShareCall(it) && it.Flow == q.Flow && it.Gate == q.Gate && !d.expired(it)
+		sameRules := it.Flow == q.Flow && it.Gate == q.Gate
+		return sameRules && mayShareCall(it) && !d.expired(it)
 	}
 	n := len(q.Upcoming(nil, math.MaxInt, fits))
 	if n <= fewSuspects || !fits(q.Front()) {

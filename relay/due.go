@@ -26,6 +26,7 @@ func (d *driver) readDue(h *hold, reserved window.Load) {
 	limit := f.prepareLimit()
 	limit.Depth = r.depth
 	d.skipHidden(f, &limit)
+	limit.Shelf = d.shelfToRead(h)
 
 	var moved int
 	var more bool

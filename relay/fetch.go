@@ -226,7 +226,7 @@ func (d *driver) prepare(f *fetch, it *window.Item) {
 	h := f.hold
 	c := d.useClass(&it.Row)
 	it.Flow = c.Flow(it.Parked())
-	it.Due = f.began.Add(-it.Row.Overdue)
+	it.Due = f.began.Add(-max(0, it.Row.Overdue))
 	it.Gate = d.relay.gates.Of(it.Row.Topic, it.Row.Type)
 	_, it.Unwanted = f.hidden[it.TopicType()]
 	d.watch(h, it)

@@ -141,3 +141,19 @@ func TestDepthFollowsTheSlowerSide(t *testing.T) {
 		})
 	}
 }
+
+func TestResumedBacklogIsReadInPlace(t *testing.T) {
+	withControls(t, 1, func(t *testing.T, c *controlled) {
+		c.must(c.op.Pause(t.Context(), payments, 0))
+		c.fill("payments", 2000, 2000)
+		b := &broker{ordered: true}
+		defer run(t, c.o, b, relay.Config{Batch: 100})()
+		time.Sleep(time.Minute)
+		c.resume(payments)
+		time.Sleep(time.Minute)
+		b.wantAll(t, "payments", 2000)
+		if n := c.count()["unshelve"]; n > 2 {
+			t.Errorf("20 batches were unshelved in %d statements, want at most 2", n)
+		}
+	})
+}

@@ -1,7 +1,9 @@
 package relay
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/control"
@@ -17,6 +19,7 @@ import (
 //
 //   - the shelf is closed, because its rule is a pause (unshelveLane);
 //   - no relay serves its lane (unshelveLane);
+//   - reads are about to take it from there (readsInPlace);
 //   - its pace has no spare token (unshelveSize); or
 //   - its lane is busy with the last unshelved messages, is being handed over, or meets failures (mayUnshelve).
 
@@ -117,7 +120,7 @@ func (d *driver) unshelveLane(h *hold) {
 			pace.Wanted = true // so the relay books tokens
 		}
 		n := d.unshelveSize(h, pace)
-		if n == 0 || !d.mayUnshelve(h) {
+		if n == 0 || !d.mayUnshelve(h) || d.readsInPlace(h, shelf) {
 			continue
 		}
 		d.unshelve(h, shelf, n)
@@ -125,6 +128,32 @@ func (d *driver) unshelveLane(h *hold) {
 			pace.Promised += n // so no other message takes their tokens
 		}
 	}
+}
+
+// shelfToRead returns a shelf whose messages a read may take without their being unshelved, since its rule has ended.
+func (d *driver) shelfToRead(h *hold) (none sql.Null[int]) {
+	if len(h.lane.hidden) > 0 {
+		return none
+	}
+	gates := d.relay.gates
+	for _, shelf := range h.lane.shelves {
+		if !gates.Closed(shelf) && gates.Pace(shelf) == nil {
+			return sql.Null[int]{V: shelf, Valid: true}
+		}
+	}
+	return none
+}
+
+// readsInPlace reports whether the lane is about to read a shelf, which then needs no unshelving. Reads take
+// its messages last, so a batch is still unshelved once a second.
+func (d *driver) readsInPlace(h *hold, shelf int) bool {
+	read := d.shelfToRead(h)
+	willRead := h.reader.due.hasBacklog() || d.wantsDue(h)
+	if !read.Valid || read.V != shelf || !willRead {
+		return false
+	}
+	since := cmp.Or(h.unshelver.last.began, h.claimedAt)
+	return !d.reachedOrSetTimer(since.Add(tokenWait))
 }
 
 // unshelveSize returns how many messages to take off a shelf: a batch, or as many as its pace has spare tokens.

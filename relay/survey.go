@@ -87,7 +87,8 @@ func (d *driver) planSurvey() *shelfSet {
 	for shelf := range plan {
 		inTurn := from <= shelf && shelf < to
 		expected := plan[shelf] || r.gates.Pace(shelf) != nil
-		plan[shelf] = (full || inTurn || expected) && !r.gates.Closed(shelf)
+		wanted := full || inTurn || expected
+		plan[shelf] = wanted && !r.gates.Closed(shelf)
 	}
 	plan[0] = true // this query shows whether any shelf has messages
 	return &plan
@@ -104,7 +105,8 @@ func (r *Relay) survey(ctx context.Context, rules []control.Rule, plan *shelfSet
 	}
 	for i := range rules {
 		rule := &rules[i]
-		if rule.Shelf < 0 || !plan[rule.Shelf] || !rule.Obsolete(r.clock.now()) {
+		surveyed := rule.Shelf >= 0 && plan[rule.Shelf]
+		if !surveyed || !rule.Obsolete(r.clock.now()) {
 			continue
 		}
 		inUse := slices.ContainsFunc(found, func(s dialect.LaneShelf) bool { return s.Shelf == rule.Shelf })

@@ -236,6 +236,18 @@ const dueColumns = parkedColumns + `, ` + once + ` - p.available_at, ifnull(p.re
 
 const placeColumns = `p.pos, p.seq, p.key_hash, octet_length(p.headers) + ifnull(octet_length(p.payload), 0)`
 
+// headColumns adds whether the key has held rows.
+const headColumns = placeColumns + `,
+  EXISTS (SELECT 1 FROM {parked} AS h WHERE h.lane = ?1 AND h.key_hash = p.key_hash AND h.state = 'held')`
+
+// shelfHeadsSQL reads a shelf's range of parked_due.
+const shelfHeadsSQL = `
+SELECT ` + headColumns + `
+FROM {parked} AS p
+WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at >= ?2 AND p.available_at < ?3
+ORDER BY p.available_at, p.pos
+LIMIT ?4 + 0`
+
 // readParkedSQL returns rows in the order of the list.
 const readParkedSQL = `
 SELECT` + dueColumns + `
@@ -244,8 +256,7 @@ FROM json_each(?1) AS k CROSS JOIN {parked} AS p WHERE p.pos = k.value`
 // dueHeadsSQL reads parked_due in its order. It skips the keys in ?3, the topics in ?4 and the
 // types in ?5.
 const dueHeadsSQL = `
-SELECT ` + placeColumns + `,
-  EXISTS (SELECT 1 FROM {parked} AS h WHERE h.lane = ?1 AND h.key_hash = p.key_hash AND h.state = 'held')
+SELECT ` + headColumns + `
 FROM {parked} AS p
 WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at <= ` + now + `
   AND (p.key_hash IN (SELECT value FROM json_each(?3))) IS NOT TRUE
@@ -828,7 +839,7 @@ type statements struct {
 	poll, stampedPoll, pending, claim, extend, release string
 
 	surfaceNeeded, fence, dueScheduled, surface, scheduledIsReady string
-	dueHeads, dueHeld, readParked, packed, ready                  string
+	dueHeads, shelfHeads, dueHeld, readParked, packed, ready      string
 	settle, takenReady, takenParked                               string
 	archiveReady, archiveParked, deleteReady, deleteParked        string
 	expireReady, expireParked                                     string
@@ -907,6 +918,7 @@ func newStore(tables dialect.Tables) *store {
 			scheduledIsReady: render(scheduledIsReadySQL),
 			dueHeads:         render(dueHeadsSQL),
 			readParked:       render(readParkedSQL),
+			shelfHeads:       render(shelfHeadsSQL),
 			dueHeld:          render(dueHeldSQL),
 			packed:           render(packedSQL),
 			ready:            render(readySQL),

@@ -179,6 +179,12 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 	err = s.read(ctx, db, func(tx *sql.Tx) error {
 		heads, err := sqlstore.Query(ctx, tx, columns, s.sql.dueHeads,
 			lane, limit.Rows, list(limit.Except), sqlstore.JSON(limit.Paused), sqlstore.JSON(limit.PausedTypes))
+		if err != nil {
+			return err
+		}
+		heads, err = sqlstore.AddShelved(heads, limit, func(shelf, n int) ([]sqlstore.Due, error) {
+			return sqlstore.Query(ctx, tx, columns, s.sql.shelfHeads, lane, sqlstore.ShelfStart(shelf), sqlstore.ShelfStart(shelf+1), n)
+		})
 		if err != nil || len(heads) == 0 {
 			return err
 		}

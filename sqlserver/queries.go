@@ -376,6 +376,13 @@ WHERE p.lane = @p2 AND p.state = 'retry' AND p.available_at <= ` + now + `
       AND (n.type IS NULL OR (p.type = ` + hexBytes(`n.type`) + ` AND DATALENGTH(p.type) = DATALENGTH(` + hexBytes(`n.type`) + `))))
 ORDER BY p.available_at, p.pos`
 
+var shelfHeadsSQL = `
+-- Like dueHeads, for a shelf.
+SELECT TOP (@p4) ` + headColumns + `
+FROM {parked} AS p ` + seek("parked_due_at") + `
+WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at >= ` + since(`@p2`) + ` AND p.available_at < ` + since(`@p3`) + `
+ORDER BY p.available_at, p.pos`
+
 var dueHeldSQL = `
 -- Finds each key's next blocking row in parked_blocked, and the first held rows before that in parked_key.
 SELECT h.pos, h.id, h.seq, h.key_hash, h.weight, 0
@@ -1166,7 +1173,7 @@ type statements struct {
 	dueScheduled, surface, surfacedTwice, deleteParked string
 	boundReady, chooseReady, chooseExcept              string
 	blocked, ready                                     string
-	dueHeads, dueUnpaused, dueHeld                     string
+	dueHeads, dueUnpaused, shelfHeads, dueHeld         string
 	readParked                                         string
 	settle, keysOfReady, keysOfParked                  string
 	archiveReady, archiveParked                        string
@@ -1217,7 +1224,7 @@ func render(t dialect.Tables) statements {
 		dueScheduled: x(dueScheduledSQL), surface: x(surfaceSQL), surfacedTwice: x(surfacedTwiceSQL), deleteParked: x(deleteParkedSQL),
 		boundReady: x(boundReadySQL), chooseReady: x(chooseReadySQL), chooseExcept: x(chooseExceptSQL),
 		blocked: x(blockedSQL), ready: x(readySQL),
-		dueHeads: x(dueHeadsSQL), dueUnpaused: x(dueUnpausedSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
+		dueHeads: x(dueHeadsSQL), dueUnpaused: x(dueUnpausedSQL), shelfHeads: x(shelfHeadsSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
 		settle: x(settleSQL), keysOfReady: x(keysOfReadySQL), keysOfParked: x(keysOfParkedSQL),
 		archiveReady: x(archiveReadySQL), archiveParked: x(archiveParkedSQL),
 		expireReady: x(expireReadySQL), expireParked: x(expireParkedSQL),

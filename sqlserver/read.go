@@ -106,6 +106,12 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 			}
 			return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeads, number(lane), int64(n))
 		})
+		if err != nil {
+			return err
+		}
+		heads, err = sqlstore.AddShelved(heads, limit, func(shelf, n int) ([]sqlstore.Due, error) {
+			return sqlstore.Query(ctx, tx, dueColumns, s.sql.shelfHeads, number(lane), sqlstore.ShelfStart(shelf), sqlstore.ShelfStart(shelf+1), int64(n))
+		})
 		if err != nil || len(heads) == 0 {
 			return err
 		}

@@ -159,3 +159,13 @@ func DueHeads(limit dialect.Limit, read func(n int) ([]Due, error)) ([]Due, erro
 	heads = slices.DeleteFunc(heads, func(d Due) bool { return d.Key.Valid && slices.Contains(limit.Except, d.Key.V) })
 	return heads[:min(len(heads), limit.Rows)], err
 }
+
+// AddShelved fills heads up to the limit with rows of limit.Shelf. The function read returns a shelf's first n rows.
+func AddShelved(heads []Due, limit dialect.Limit, read func(shelf, n int) ([]Due, error)) ([]Due, error) {
+	limit.Rows -= len(heads)
+	if !limit.Shelf.Valid || limit.Rows <= 0 {
+		return heads, nil
+	}
+	shelved, err := DueHeads(limit, func(n int) ([]Due, error) { return read(limit.Shelf.V, n) })
+	return append(heads, shelved...), err
+}

@@ -514,6 +514,17 @@ FROM JSON_TABLE(?, '$[*]' COLUMNS (key_hash BIGINT PATH '$')) AS n
 STRAIGHT_JOIN `Odd "x"`.`order_parked` AS b FORCE INDEX (`order_parked_blocked`)
    ON b.blocking = 1 AND b.lane = ? AND b.key_hash = n.key_hash
 
+-- shelfHeads --
+SELECT p.pos, p.seq, p.key_hash,
+    (SELECT 1 FROM `Odd "x"`.`order_parked` AS h FORCE INDEX (`order_parked_key`)
+     WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' LIMIT 1) IS NOT NULL,
+    LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
+FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+WHERE p.lane = ? AND p.state = 'retry' AND p.attempts >= 0
+  AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL ? MICROSECOND AND p.available_at < TIMESTAMP'2110-01-01 00:00:00' + INTERVAL ? MICROSECOND
+ORDER BY p.available_at, p.pos
+LIMIT ?
+
 -- dueHeld --
 -- Lists a key's first held rows. UNION ALL joins one copy for each key.
 (SELECT p.pos, p.seq, p.key_hash, 0, LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
@@ -1099,7 +1110,8 @@ ORDER BY n.nth
 
 -- unshelve --
 -- Lists the first rows of a shelf after the fence. requeueWaiting then makes them due.
-SELECT p.pos FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+SELECT p.pos
+FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
 WHERE p.lane = ? AND p.state = 'retry' AND p.attempts >= 0
   AND p.available_at >= TIMESTAMP'2110-01-01 00:00:00' + INTERVAL ? MICROSECOND AND p.available_at < TIMESTAMP'2110-01-01 00:00:00' + INTERVAL ? MICROSECOND
 ORDER BY p.available_at, p.pos
@@ -1264,7 +1276,7 @@ STRAIGHT_JOIN `Odd "x"`.`order` AS m FORCE INDEX (PRIMARY) ON m.lane = ? AND m.s
 ORDER BY f.seq
 
 -- dueHeads --
--- Lists due retries, oldest first, and whether their keys have held rows.
+-- Lists due retries, oldest first.
 SELECT p.pos, p.seq, p.key_hash,
     (SELECT 1 FROM `Odd "x"`.`order_parked` AS h FORCE INDEX (`order_parked_key`)
      WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' LIMIT 1) IS NOT NULL,

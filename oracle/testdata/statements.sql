@@ -493,6 +493,17 @@ SELECT c.seq, c.weight FROM (
 ) c
 WHERE ROWNUM <= :3
 
+-- shelfHeads --
+SELECT c.pos, c.seq, c.key_hash, c.weight, c.followed FROM (
+  SELECT /*+ INDEX(p (state lane available_at)) */ p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight,
+    CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(h (lane key_hash state)) */ 1 FROM "Odd x"."ORDER_PARKED" h
+      WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 3) THEN 1 ELSE 0 END AS followed
+  FROM "Odd x"."ORDER_PARKED" p
+  WHERE p.state = 2 AND p.lane = :1 AND p.available_at >= TIMESTAMP '1970-01-01 00:00:00' + NUMTODSINTERVAL(:2 / 60000000, 'MINUTE') AND p.available_at < TIMESTAMP '1970-01-01 00:00:00' + NUMTODSINTERVAL(:3 / 60000000, 'MINUTE')
+  ORDER BY p.available_at, p.pos
+) c
+WHERE ROWNUM <= :4
+
 -- dueHeld --
 SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
   SELECT /*+ INDEX(p (lane key_hash state seq)) */ p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight

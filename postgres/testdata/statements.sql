@@ -550,7 +550,7 @@ ORDER BY b.seq
 -- due --
 WITH head AS MATERIALIZED (
     SELECT h.pos, h.key_hash, h.blocking, row_number() OVER (ORDER BY h.available_at, h.pos) AS place
-    FROM (
+    FROM ((
         SELECT p.pos, p.key_hash, p.blocking, p.available_at FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
         WHERE p.lane = $1::int AND p.state = 'retry' AND p.available_at <= statement_timestamp()
           AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
@@ -558,7 +558,14 @@ WITH head AS MATERIALIZED (
           AND ((p.topic, p.type) IN (SELECT unnest($6::text[]), unnest($7::text[]))) IS NOT TRUE
         ORDER BY p.available_at
         LIMIT $2::bigint
-    ) AS h
+    ) UNION ALL (
+        SELECT p.pos, p.key_hash, p.blocking, p.available_at FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+        WHERE p.lane = $1::int AND p.state = 'retry'
+          AND p.available_at >= (SELECT to_timestamp($9::bigint)) AND p.available_at < (SELECT to_timestamp($10::bigint))
+          AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
+        ORDER BY p.available_at
+        LIMIT $2::bigint
+    ) LIMIT $2::bigint) AS h
 ), share AS MATERIALIZED (
     SELECT $2::bigint - count(*) AS rest,
         greatest($8::bigint, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking))) AS each
@@ -771,13 +778,13 @@ WITH first AS MATERIALIZED (
     SELECT k.key_hash, b.seq AS blocking_seq, h.pos AS held_pos, h.seq AS held_seq
     FROM unnest($2::bigint[]) AS k(key_hash)
     LEFT JOIN LATERAL (
-        SELECT p.seq FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
-        WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.blocking
-        ORDER BY p.seq LIMIT 1) AS b ON true
-    LEFT JOIN LATERAL (
         SELECT p.pos, p.seq FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
         WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.state = 'held'
         ORDER BY p.seq LIMIT 1) AS h ON true
+    LEFT JOIN LATERAL (
+        SELECT p.seq FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+        WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.blocking AND ($3::bool OR h.pos IS NOT NULL)
+        ORDER BY p.seq LIMIT 1) AS b ON true
 ), promoted AS (
     UPDATE "Odd ""x"""."order_parked" AS p
     SET state = 'retry', blocking = true, available_at = clock_timestamp()

@@ -440,6 +440,14 @@ WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at <= (CAST(round(unixep
 ORDER BY p.available_at, p.pos
 LIMIT ?2;
 
+-- shelfHeads
+SELECT p.pos, p.seq, p.key_hash, octet_length(p.headers) + ifnull(octet_length(p.payload), 0),
+  EXISTS (SELECT 1 FROM "order ""x""_parked" AS h WHERE h.lane = ?1 AND h.key_hash = p.key_hash AND h.state = 'held')
+FROM "order ""x""_parked" AS p
+WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at >= ?2 AND p.available_at < ?3
+ORDER BY p.available_at, p.pos
+LIMIT ?4 + 0;
+
 -- dueHeld
 SELECT p.pos, p.seq, p.key_hash, octet_length(p.headers) + ifnull(octet_length(p.payload), 0), 0
 FROM json_each(?2) AS k CROSS JOIN "order ""x""_parked" AS head CROSS JOIN "order ""x""_parked" AS p

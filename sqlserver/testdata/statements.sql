@@ -661,6 +661,15 @@ WHERE p.lane = @p2 AND p.state = 'retry' AND p.available_at <= CAST(SYSUTCDATETI
       AND (n.type IS NULL OR (p.type = CONVERT(varbinary(max), n.type, 2) AND DATALENGTH(p.type) = DATALENGTH(CONVERT(varbinary(max), n.type, 2)))))
 ORDER BY p.available_at, p.pos
 
+-- shelfHeads --
+-- Like dueHeads, for a shelf.
+SELECT TOP (@p4) p.pos, p.id, p.seq, p.key_hash, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0) AS weight,
+    COALESCE((SELECT TOP (1) 1 FROM [a]]b[].[]]]]; -- '_parked] AS h WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_key]))
+        WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' ORDER BY h.seq), 0)
+FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]))
+WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at >= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND p.available_at < CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6))
+ORDER BY p.available_at, p.pos
+
 -- dueHeld --
 -- Finds each key's next blocking row in parked_blocked, and the first held rows before that in parked_key.
 SELECT h.pos, h.id, h.seq, h.key_hash, h.weight, 0

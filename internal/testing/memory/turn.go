@@ -86,7 +86,9 @@ func (m *Store) Due(ctx context.Context, _ dialect.DB, lane int, limit dialect.L
 		var heads []*Row
 		now := m.Now()
 		for i := range m.ParkedRows {
-			if r := &m.ParkedRows[i]; r.Lane == lane && r.due(dialect.Retry, now) && !m.excepted(r, &limit) {
+			r := &m.ParkedRows[i]
+			due := r.due(dialect.Retry, now) || limit.Shelf.Valid && r.on(limit.Shelf.V)
+			if r.Lane == lane && due && !m.excepted(r, &limit) {
 				heads = append(heads, r)
 			}
 		}
@@ -112,6 +114,10 @@ func (m *Store) Due(ctx context.Context, _ dialect.DB, lane int, limit dialect.L
 		return nil
 	})
 	return b.rows, err
+}
+
+func (r *Row) on(shelf int) bool {
+	return r.State == dialect.Retry && !r.Due.Before(dialect.ShelfStart(shelf)) && r.Due.Before(dialect.ShelfStart(shelf+1))
 }
 
 // Ready implements [dialect.Turn].

@@ -110,6 +110,9 @@ func searches(f *storetest.Fixture) []operation {
 		{"Ready", 40, func() error { return second(s.Ready(ctx, db, 1, 0, dialect.Limit{Rows: 3})) }},
 		{"Ready except a key", 40, func() error { return second(s.Ready(ctx, db, 1, 0, dialect.Limit{Rows: 3, Except: []int64{5}})) }},
 		{"ReadRound", 40, func() error { return third(s.(dialect.Rounder).ReadRound(ctx, db, round)) }},
+		{"Due with a shelf", 60, func() error {
+			return second(s.Due(ctx, db, 1, dialect.Limit{Rows: 3, Depth: 2, Shelf: sql.Null[int]{Valid: true}}))
+		}},
 		{"Due", 60, func() error { return second(s.Due(ctx, db, 1, dialect.Limit{Rows: 3})) }},
 		{"Shelves", 40, func() error { return second(s.(dialect.Controller).Shelves(ctx, db, "me", 0)) }},
 		{"Stats", 150, func() error { return second(s.Stats(ctx, db, 3)) }},

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"errors"
+	"database/sql"
 	"fmt"
 	"math"
 	"slices"
@@ -141,12 +142,17 @@ func testUnshelve(f *Fixture) {
 	}
 	unchanged := func() []string { return slices.Concat(f.Messages(), f.dump("{parked}", "pos", "parked_at")) }
 	before := unchanged()
+	open := sql.Null[int]{V: shelf, Valid: true}
+	f.Is("read in place", f.Due(dialect.Limit{Rows: 99, Shelf: open}), "[x1 x2 a1 a2 x4]")
+	f.Is("read in place, up to the limit", f.Due(dialect.Limit{Rows: 2, Shelf: open}), "[x1 x2]")
+	f.Is("read in place, without a key", f.Due(dialect.Limit{Rows: 3, Shelf: open, Except: []int64{dialect.KeyHash(Key(0))}}), "[x1 x2 x4]")
 	for _, c := range []struct {
 		limit       int
 		result, due string
 	}{{2, "2 true", "[x1 x2]"}, {1, "1 true", "[a1 a2 x1 x2]"}, {9, "1 true", "[a1 a2 x1 x2 x4]"}, {9, "0 true", "[a1 a2 x1 x2 x4]"}} {
 		f.Is(fmt.Sprint("result with the limit ", c.limit), f.unshelve(f.DB, lease, shelf, c.limit), c.result)
 		f.Is("due", slices.Sorted(slices.Values(f.Due(dialect.Limit{Rows: 99}))), c.due)
+		f.Is("due or in place", slices.Sorted(slices.Values(f.Due(dialect.Limit{Rows: 99, Shelf: open}))), "[a1 a2 x1 x2 x4]")
 	}
 	f.Is("still far off", f.List(`SELECT topic FROM {parked} WHERE available_at > `+f.fromNow(day)+` ORDER BY topic`), "[high low next previous scheduled]")
 	f.Is("messages", unchanged(), before)
