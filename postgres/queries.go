@@ -344,65 +344,58 @@ const readyBlockedSQL = `CASE WHEN (
 
 const dueSQL = `
 -- Reads heads by parked_due_at, and passes the keys in $4, the topics in $5 and the pairs of
--- topic and type in $6 and $7. After a blocking head come its key's held rows, by parked_key,
--- up to the next blocking row. Held rows share what the heads leave of the limit, or else reach the depth, $8.
--- The heads of the shelf from $9 to $10 come last.
-WITH head AS MATERIALIZED (
-    SELECT h.pos, h.key_hash, h.blocking, row_number() OVER (ORDER BY h.available_at, h.pos) AS place
-    FROM ((
-        SELECT p.pos, p.key_hash, p.blocking, p.available_at FROM {parked} AS p, ` + thousandSQL + `
-        WHERE p.lane = $1::int AND p.state = 'retry' AND p.available_at <= statement_timestamp()
-          AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
-          AND (p.topic IN (SELECT unnest($5::text[]))) IS NOT TRUE
-          AND ((p.topic, p.type) IN (SELECT unnest($6::text[]), unnest($7::text[]))) IS NOT TRUE
-        ORDER BY p.available_at
-        LIMIT $2::bigint
-    ) UNION ALL (
-        SELECT p.pos, p.key_hash, p.blocking, p.available_at FROM {parked} AS p, ` + thousandSQL + `
-        WHERE p.lane = $1::int AND p.state = 'retry'
-          AND p.available_at >= (SELECT to_timestamp($9::bigint)) AND p.available_at < (SELECT to_timestamp($10::bigint))
-          AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
-        ORDER BY p.available_at
-        LIMIT $2::bigint
-    ) LIMIT $2::bigint) AS h
-), share AS MATERIALIZED (
-    SELECT $2::bigint - count(*) AS rest,
-        greatest($8::bigint, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking))) AS each
-    FROM head
-), chosen AS MATERIALIZED (
-    -- The limit ends the loop over the heads, so it can cut only the end of a key.
-    SELECT q.pos, h.place, q.nth
+-- topic and type in $6 and $7. The heads of the shelf from $9 to $10 come last. After a blocking
+-- head come its key's held rows, by parked_key, up to the next blocking row. Held rows share what
+-- the heads leave of the limit, or else reach the depth, $8.
+-- Nothing is sorted: a lateral join can only loop over the heads, and the limit ends that loop.
+WITH head AS MATERIALIZED ((
+    SELECT ` + dueRowSQL + ` FROM {parked} AS p, ` + thousandSQL + `
+    WHERE p.lane = $1::int AND p.state = 'retry' AND p.available_at <= statement_timestamp()
+      AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
+      AND (p.topic IN (SELECT unnest($5::text[]))) IS NOT TRUE
+      AND ((p.topic, p.type) IN (SELECT unnest($6::text[]), unnest($7::text[]))) IS NOT TRUE
+    ORDER BY p.available_at
+    LIMIT $2::bigint
+) UNION ALL (
+    SELECT ` + dueRowSQL + ` FROM {parked} AS p, ` + thousandSQL + `
+    WHERE p.lane = $1::int AND p.state = 'retry'
+      AND p.available_at >= (SELECT to_timestamp($9::bigint)) AND p.available_at < (SELECT to_timestamp($10::bigint))
+      AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
+    ORDER BY p.available_at
+    LIMIT $2::bigint
+)), share AS MATERIALIZED (
+    -- Further heads could not bring the share above the depth.
+    SELECT greatest($8::bigint, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking))) AS each
+    FROM (SELECT blocking FROM head LIMIT $2::bigint / ($8::bigint + 1) + 1) AS h
+)
+SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
+    (date_part('epoch', statement_timestamp() - created_at) * 1000000)::bigint, pos, attempts,
+    (date_part('epoch', statement_timestamp() - available_at) * 1000000)::bigint, reason
+FROM (
+    SELECT run.*, sum(run.size) OVER (ROWS UNBOUNDED PRECEDING) - run.size AS before
     FROM head AS h
-    CROSS JOIN unnest(h.pos || ARRAY(SELECT pos FROM (
-        SELECT pos, seq FROM (
-            SELECT p.pos, p.seq FROM {parked} AS p, ` + thousandSQL + `
-            WHERE h.blocking AND p.lane = $1::int AND p.key_hash = h.key_hash AND p.state = 'held'
-            -- The known limit and the array keep the estimate below the threshold of JIT.
-            ORDER BY p.seq LIMIT $2::bigint) AS held
-        LIMIT (SELECT greatest(each, (h.place <= rest)::int) FROM share)) AS few
-        WHERE seq < coalesce((
+    CROSS JOIN LATERAL (
+        SELECT h.*
+        UNION ALL
+        SELECT few.* FROM (
+            SELECT held.* FROM (
+                SELECT ` + dueRowSQL + ` FROM {parked} AS p, ` + thousandSQL + `
+                WHERE p.lane = $1::int AND p.key_hash = h.key_hash AND p.state = 'held'
+                -- The known limit keeps the estimate below the threshold of JIT.
+                ORDER BY p.seq LIMIT $2::bigint) AS held
+            LIMIT (SELECT each FROM share)) AS few
+        WHERE h.blocking AND few.seq < coalesce((
             SELECT n.seq FROM {parked} AS n, ` + thousandSQL + `
             WHERE n.lane = $1::int AND n.key_hash = h.key_hash AND n.blocking AND n.pos <> h.pos
             ORDER BY n.seq LIMIT 1), 9223372036854775807)
-    )) WITH ORDINALITY AS q (pos, nth)
+    ) AS run
     LIMIT $2::bigint
-)
-SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, age, pos, attempts, overdue, reason
-FROM (
-    SELECT p.seq, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.payload, p.headers,
-        p.created_at, p.revision, p.replay, p.pos, p.attempts, p.reason,
-        (date_part('epoch', statement_timestamp() - p.created_at) * 1000000)::bigint AS age,
-        (date_part('epoch', statement_timestamp() - p.available_at) * 1000000)::bigint AS overdue,
-        d.place, d.nth,
-        sum(octet_length(p.headers) + coalesce(octet_length(p.payload), 0))
-            OVER (ORDER BY d.place, d.nth ROWS UNBOUNDED PRECEDING)
-            - octet_length(p.headers) - coalesce(octet_length(p.payload), 0) AS before
-    FROM chosen AS d
-    CROSS JOIN LATERAL (
-        SELECT f.* FROM {parked} AS f, ` + thousandSQL + ` WHERE f.pos BETWEEN d.pos AND d.pos ORDER BY f.pos LIMIT 1) AS p
 ) AS r
-WHERE before < $3::bigint AND (SELECT ` + primarySQL + `)
-ORDER BY place, nth`
+WHERE before < $3::bigint AND (SELECT ` + primarySQL + `)`
+
+const dueRowSQL = `p.seq, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.payload, p.headers,
+        p.created_at, p.revision, p.replay, p.pos, p.attempts, p.reason, p.available_at, p.blocking,
+        octet_length(p.headers) + coalesce(octet_length(p.payload), 0) AS size`
 
 // A settlement starts with one of these two statements. If it holds only published ready rows, it needs no other.
 

@@ -65,7 +65,8 @@ func ChooseDue(heads []Due, limit dialect.Limit, read HeldReader) ([][]Due, erro
 		}
 	}
 	b := NewBudget(limit)
-	spare := limit.Rows - len(heads)
+	share := (limit.Rows - len(heads)) / max(1, len(followed))
+	each := max(share, limit.Depth)
 	held := make(map[int64][]Due)
 	usual := limit.Depth + 1 // the length of a run, to estimate how many more will fit
 	for i, run := range runs {
@@ -74,12 +75,8 @@ func ChooseDue(heads []Due, limit dialect.Limit, read HeldReader) ([][]Due, erro
 		}
 		key := run[0].Key
 		isUnread := len(followed) > 0 && followed[0].Key == key
-		if isUnread && max(spare, limit.Depth) > 0 {
-			each := max(1, limit.Depth, spare/len(followed))
+		if isUnread && each > 0 {
 			n := min(len(followed), maxHeads, (b.Rows-1)/usual+1)
-			if limit.Depth == 0 {
-				n = min(n, spare)
-			}
 			rows, err := read(followed[:n], each)
 			if err != nil {
 				return nil, err
@@ -89,7 +86,6 @@ func ChooseDue(heads []Due, limit dialect.Limit, read HeldReader) ([][]Due, erro
 				held[row.Key.V] = append(held[row.Key.V], row)
 			}
 			followed = followed[n:]
-			spare -= len(rows)
 			usual = len(rows)/n + 1
 		}
 		if key.Valid {

@@ -179,7 +179,7 @@ func testDue(f *Fixture) {
 	for rows, want := range map[int][]string{
 		1: {a + ".1"},
 		3: {a + ".1", b + ".1", "free"},
-		4: {a + ".1", a + ".2", b + ".1", "free"},
+		4: {a + ".1", b + ".1", "free"},
 		5: {a + ".1", a + ".2", b + ".1", b + ".2", "free"},
 		6: {a + ".1", a + ".2", b + ".1", b + ".2", "free"}, // the shares are equal
 		7: {a + ".1", a + ".2", a + ".3", b + ".1", b + ".2", b + ".3", "free"},
