@@ -307,7 +307,7 @@ func TestLightTrafficIsNotShelved(t *testing.T) {
 func TestShelvedMessagesGoBeforeNewOnes(t *testing.T) {
 	withControls(t, 2, func(t *testing.T, c *controlled) {
 		c.must(c.op.Pace(t.Context(), outbox.Scope{}, 20))
-		c.fill("payments", 200, 0)
+		c.fill("payments", 200, 200) // random ids could leave one lane with far more
 		b := &broker{}
 		defer run(t, c.o, b, relay.Config{})()
 		time.Sleep(2 * time.Second)

@@ -11,9 +11,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/outbox-suite/outbox/internal/lastreason"
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/lastreason"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
 )

@@ -1,8 +1,8 @@
 package storetest
 
 import (
-	"errors"
 	"database/sql"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
