@@ -266,7 +266,7 @@ func (c *Consumer) relayConfig(ctx context.Context) relay.Config {
 		c.notes.log.InfoContext(ctx, "the pool limits how many handlers of all its consumers run at a time: enlarge it for more", "handlers", calls, "connections", u.Size)
 	}
 	if fit == math.MaxInt {
-		c.notes.log.InfoContext(ctx, "the pool has no known limit, so handlers may take all its connections: call SetMaxOpenConns", "handlers", calls)
+		c.notes.log.InfoContext(ctx, "the pool has no known limit, so handlers may take all its connections: call SetMaxOpenConns, or give the dialect the pool behind the sql.DB", "handlers", calls)
 	}
 	if r.Workers == 0 {
 		r.Workers = workersFor(calls)

@@ -19,7 +19,7 @@ var _ optional.Borrower = (*store)(nil)
 
 // Lender implements [optional.Borrower].
 func (s *store) Lender(db *sql.DB) (optional.Usage, bool) {
-	lender := s.lenderOf(db)
+	lender := s.adopt(db)
 	if lender == nil {
 		return optional.Usage{}, false
 	}
@@ -33,17 +33,21 @@ type loan struct {
 	lender *pgxpool.Pool
 }
 
-// lenderOf returns db's lender, or nil if it knows of none.
-func (s *store) lenderOf(db *sql.DB) *pgxpool.Pool {
-	if s.lender != nil {
-		return s.lender
+// adopt returns db's lender, or nil if it knows of none. As pgx requires, it makes such a db keep
+// no idle connections, since the lender's other users could not get those.
+func (s *store) adopt(db *sql.DB) *pgxpool.Pool {
+	if found := s.loan.Load(); found != nil && found.db == db {
+		return found.lender
 	}
-	found := s.loan.Load()
-	if found == nil || found.db != db {
-		found = &loan{db, findLender(db)}
-		s.loan.Store(found)
+	lender := s.lender
+	if lender == nil {
+		lender = findLender(db)
 	}
-	return found.lender
+	if lender != nil {
+		db.SetMaxIdleConns(0)
+	}
+	s.loan.Store(&loan{db, lender})
+	return lender
 }
 
 // findLender follows db's connector through its wrappers. Neither package sql nor pgx reveals a lender, so it reads
@@ -85,7 +89,7 @@ func onlySource(v reflect.Value) reflect.Value {
 
 // RenewLender implements [optional.Borrower].
 func (s *store) RenewLender(ctx context.Context, db *sql.DB) {
-	if lender := s.lenderOf(db); lender != nil {
+	if lender := s.adopt(db); lender != nil {
 		lender.Reset()
 		return
 	}

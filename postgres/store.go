@@ -19,7 +19,7 @@ type store struct {
 	tables  dialect.Tables
 	sql     statements
 	channel string
-	// lender is the pool that NewWithPool was given. Without one, loan caches the last search.
+	// lender is the pool that NewWithPool was given. loan caches the lender of the last sql.DB.
 	lender *pgxpool.Pool
 	loan   atomic.Pointer[loan]
 	// strict reports whether sessions default to a level above READ COMMITTED.

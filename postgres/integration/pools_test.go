@@ -141,6 +141,18 @@ func TestLenderOfAServerThatStaysReadOnly(t *testing.T) {
 	})
 }
 
+func TestWrappedLenderGetsItsConnectionsBack(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		pool := f.pgxPool(4)
+		db := sql.OpenDB(stdlib.GetPoolConnector(pool))
+		defer db.Close()
+		c := f.Consumer(f.Box(db), consumer.Config{Relay: relay.Config{UntilEmpty: true}})
+		consumer.Handle(c, storetest.Counted, handleNothing)
+		f.OK(c.Run(t.Context()))
+		f.Is("idle connections", db.Stats().Idle, 0)
+	})
+}
+
 func TestLendersLimitIsNamed(t *testing.T) {
 	onEachLender(t, func(f *fixture, pool *pgxpool.Pool, box *outbox.Outbox, known bool) {
 		start, wait := "the pool has no known limit", "no connection of the pool was ready"
