@@ -30,7 +30,7 @@ func (engine) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*s
 			return nil, nil, err
 		}
 		t := &transaction{ctx: ctx, conn: conn, back: back}
-		err = t.begin(opts)
+		err = t.begin(opts) //nolint:contextcheck // t has the context
 		if err == nil {
 			return t.tx, t, nil
 		}

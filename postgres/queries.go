@@ -342,6 +342,7 @@ const readyBlockedSQL = `CASE WHEN (
         ORDER BY p.seq LIMIT 1) IS NOT NULL
     END`
 
+//nolint:unqueryvet // columns that pass through the inner queries
 const dueSQL = `
 -- Reads heads by parked_due_at, and passes the keys in $4, the topics in $5 and the pairs of
 -- topic and type in $6 and $7. The heads of the shelf from $9 to $10 come last. After a blocking

@@ -25,12 +25,12 @@ func (d *driver) startCall(h *hold, q *window.Queue, items []*window.Item) *call
 	rules := d.cfg.rules(q.Flow.Class)
 	about := handling.Call{Batch: len(items) > 1, Brief: d.cfg.UntilEmpty, Paused: r.gates.Pauses(), Trail: h.trail}
 	done := r.paceEntry(&rules, q.Gate, len(items))
-	permit := r.newPermit(q.Gate, len(items))
+	permit := r.newPermit(q.Gate, items)
 	d.start(func() func() {
 		defer done()
 		messages := make([]Message, len(items))
 		for i, it := range items {
-			messages[i] = message(h.lease, it)
+			messages[i] = messageUnder(q.Gate, h.lease, it)
 			messages[i].Source = r.cfg.Source
 			messages[i].Prefix = r.cfg.Prefix
 		}
@@ -67,11 +67,6 @@ func (d *driver) addCall(h *hold, q *window.Queue, items []*window.Item) *call {
 	d.holds = append(without(d.holds, h), h)
 
 	q.Gate.Spend(len(items))
-	if q.Gate.MaxAge() > 0 {
-		for _, it := range items {
-			it.Deadline = deadline(it)
-		}
-	}
 	if q.Kind != window.Ready {
 		h.unshelver.noteRetry()
 	}

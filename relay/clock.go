@@ -26,8 +26,7 @@ func (c *clock) now() time.Time {
 
 // passed reports whether a deadline has come. A zero deadline never does, and needs no syncClock.
 func (c *clock) passed(deadline time.Time) bool {
-	known := c.last.Load() != nil // a wrapper may add a deadline of its own
-	return known && !deadline.IsZero() && !c.now().Before(deadline)
+	return !deadline.IsZero() && !c.now().Before(deadline)
 }
 
 // local returns the relay's time at which the database's is t.

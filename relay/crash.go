@@ -141,6 +141,11 @@ func (d *driver) callSize(q *window.Queue) int {
 	}
 }
 
+func (d *driver) hasSuspect() bool {
+	_, q := d.nextSuspect()
+	return q != nil
+}
+
 func (d *driver) nextSuspect() (*hold, *window.Queue) {
 	for _, h := range d.holds {
 		for _, q := range h.window.Queues() {

@@ -296,3 +296,49 @@ func TestKillerInABatchIsFoundByHalves(t *testing.T) {
 		})
 	}
 }
+
+// A head that has failed is no longer watched, but its held messages still are.
+func TestThrottledMarksStallNoKey(t *testing.T) {
+	withControls(t, 1, func(t *testing.T, c *controlled) {
+		c.fill("orders", 2000, 40)
+		stop := run(t, c.o, &broker{answer: always(errAway)}, relay.Config{}) // an outage parks the backlog
+		time.Sleep(10 * time.Second)
+		stop()
+		time.Sleep(time.Minute)
+		c.Lanes[0] = engine.Lane{Owner: "crashed", Epoch: 70}
+		began := time.Now()
+		b := &broker{ordered: true}
+		var n atomic.Int64
+		b.answer = func(_ context.Context, _ relay.Message) error {
+			switch since := time.Since(began); {
+			case since < time.Second:
+				return errAway
+			case n.Add(1) > 5 && since < 8*time.Second:
+				return errThrottled
+			}
+			return nil
+		}
+		stop = run(t, c.o, b, relay.Config{})
+		time.Sleep(5 * time.Minute)
+		if len(b.got()) != 2000 {
+			t.Errorf("%d of 2,000 messages were published", len(b.got()))
+		}
+		defer time.AfterFunc(10*time.Minute, func() { panic("Run does not return") }).Stop()
+		stop()
+	})
+}
+
+func TestOtherKillersDoNotUndoTheHalving(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		messages := typed("mixed", 400)
+		for i := 88; i < len(messages); i += 133 {
+			messages[i].Type = "killer"
+		}
+		ids := m.enqueue(t, o, messages...)
+		crashes := live(t, m, o, &broker{ordered: true}, relay.Config{MaxAttempts: 2})
+		m.wantState(t, dialect.Dead, ids[88], ids[221], ids[354])
+		if most := 3 * (2 + 2 + 5); crashes > most {
+			t.Errorf("%d crashes, want at most %d", crashes, most)
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/relay/internal/gate"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -37,8 +38,10 @@ func (r *Relay) readDeadlines(ctx context.Context, items []window.Item) error {
 }
 
 // deadline returns a message's own deadline or that of its rules, whichever is earlier, by the database's clock. It is zero if there is none.
-func deadline(it *window.Item) time.Time {
-	if age := it.Gate.MaxAge(); age > 0 && mayExpire(it) {
+func deadline(it *window.Item) time.Time { return deadlineUnder(it.Gate, it) }
+
+func deadlineUnder(g *gate.Gate, it *window.Item) time.Time {
+	if age := g.MaxAge(); age > 0 && mayExpire(it) {
 		if end := it.Row.CreatedAt.Add(age); it.Deadline.IsZero() || end.Before(it.Deadline) {
 			return end
 		}
@@ -56,7 +59,6 @@ func (d *driver) expired(it *window.Item) bool {
 func (d *driver) expire(h *hold, head *window.Item) {
 	expired := h.window.Expire(head, func(it *window.Item) bool { return it.Kind != window.Unsent && d.expired(it) })
 	for _, it := range expired {
-		it.Deadline = deadline(it)
 		if !it.Parked() {
 			continue
 		}

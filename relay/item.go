@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/lastreason"
 	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/relay/internal/gate"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -64,17 +65,21 @@ func forOperator(it *window.Item) error {
 	}
 }
 
-// message converts an item for the publisher.
-func message(lease dialect.Lease, it *window.Item) Message {
+// message converts an item for an event.
+func message(lease dialect.Lease, it *window.Item) Message { return messageUnder(it.Gate, lease, it) }
+
+// messageUnder converts an item for the publisher. It takes the call's gate, since the driver may change the item's.
+func messageUnder(g *gate.Gate, lease dialect.Lease, it *window.Item) Message {
+	end := deadlineUnder(g, it)
 	row := &it.Row
 	headers := it.Headers
-	if !it.Deadline.IsZero() {
-		headers = expiry.With(headers, it.Deadline)
+	if !end.IsZero() {
+		headers = expiry.With(headers, end)
 	}
 	return Message{
 		Message: outbox.Message{
 			ID: row.ID, Topic: row.Topic, Key: row.Key.V, EmptyKey: row.Key.Valid && row.Key.V == "",
-			Type: row.Type, ContentType: row.ContentType, Payload: row.Payload, Headers: headers, Revision: row.Revision, Deadline: it.Deadline,
+			Type: row.Type, ContentType: row.ContentType, Payload: row.Payload, Headers: headers, Revision: row.Revision, Deadline: end,
 		},
 		Seq: row.Seq, Lane: lease.Lane, Epoch: lease.Epoch,
 		Attempt: row.Attempts + 1, Replay: row.Replay, CreatedAt: row.CreatedAt, Age: row.Age,

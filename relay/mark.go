@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync/atomic"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -21,14 +22,15 @@ const marksPerBatch = 16
 // markWatched prepares the marks of a call's watched messages. It also marks the next few, whose calls then need no transaction.
 func (d *driver) markWatched(h *hold, q *window.Queue, items []*window.Item) {
 	needsMark := func(it *window.Item) bool { return it.Watched && it.Kind == window.Retry && !it.Marked() }
+	if !slices.ContainsFunc(items, needsMark) {
+		return
+	}
 	var m marking
 	for _, it := range items {
+		it.Watched = true // a marked message must not follow an unmarked one, which may be left
 		if needsMark(it) {
 			m.add(it, withReason(it, lastreason.BegunText))
 		}
-	}
-	if len(m.items) == 0 {
-		return
 	}
 	if !q.Flow.Single() { // otherwise the next calls may not come soon
 		for _, it := range q.Upcoming(items, d.relay.batch.Rows/marksPerBatch, needsMark) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay/internal/gate"
+	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
 // This file applies controls and deadlines to messages that wait inside a publisher. A message that may no
@@ -15,16 +16,24 @@ import (
 
 // permit implements [passthrough.Permit] for one call.
 type permit struct {
-	relay   *Relay
-	gate    *gate.Gate
-	changes int64 // controls.changes when the call began
+	relay    *Relay
+	gate     *gate.Gate
+	changes  int64     // controls.changes when the call began
+	earliest time.Time // the call's first deadline, or zero
 
 	mu     sync.Mutex
 	unused int // a wrapper may send a message several times, but each message counts once
 }
 
-func (r *Relay) newPermit(g *gate.Gate, messages int) *permit {
-	return &permit{relay: r, gate: g, changes: r.controls.changes.Load(), unused: messages}
+func (r *Relay) newPermit(g *gate.Gate, items []*window.Item) *permit {
+	p := &permit{relay: r, gate: g, changes: r.controls.changes.Load(), unused: len(items)}
+	for _, it := range items {
+		end := deadline(it)
+		if p.earliest.IsZero() || !end.IsZero() && end.Before(p.earliest) {
+			p.earliest = end
+		}
+	}
+	return p
 }
 
 // Valid implements [passthrough.Permit].
@@ -53,7 +62,10 @@ func (p *permit) Use(deadline time.Time) bool {
 
 // current reports whether the call's rules are still in force, and the deadline has not come.
 func (p *permit) current(deadline time.Time) bool {
-	return p.relay.controls.changes.Load() == p.changes && !p.relay.clock.passed(deadline)
+	clock := &p.relay.clock
+	// The relay would send the message again at once if only a wrapper had set that deadline.
+	expired := clock.passed(p.earliest) && clock.passed(deadline)
+	return p.relay.controls.changes.Load() == p.changes && !expired
 }
 
 func recalled(err error) bool { return errors.Is(err, passthrough.ErrRecalled) }

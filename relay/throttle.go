@@ -27,6 +27,10 @@ func (d *driver) noteQuota(c *call, errs []error) {
 	var accepted, refused int
 	for i, it := range c.items {
 		switch {
+		case it.Flow.Class != c.Flow.Class: // it only shared the call, and its quota may be another
+			if quota.IsExceeded(errs[i]) && it.Head() {
+				it.Flow.Class.Throttle.End(d.now, 0, 0, 1)
+			}
 		case errs[i] == nil && it.Head():
 			accepted++
 		case quota.IsExceeded(errs[i]) && it.Head():

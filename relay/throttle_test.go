@@ -150,3 +150,25 @@ func TestThrottledKeyIsParked(t *testing.T) {
 		}
 	})
 }
+
+func TestSharedCallThrottlesNoOtherTopic(t *testing.T) {
+	withControls(t, 4, func(t *testing.T, c *controlled) {
+		b := &broker{ordered: true, answer: failingTopic("payments", errThrottled)}
+		p := relay.Wrap(b, func(ctx context.Context, m []relay.Message, next relay.Publisher) []error {
+			time.Sleep(30 * time.Millisecond)
+			return next.Publish(ctx, m)
+		})
+		for range 100 {
+			c.fill("orders", 90, 0)
+			c.fill("payments", 10, 0)
+		}
+		began := time.Now()
+		defer run(t, c.o, p, relay.Config{})()
+		for len(b.got()) < 9000 && time.Since(began) < time.Minute {
+			time.Sleep(200 * time.Millisecond)
+		}
+		if time.Since(began) > 2*time.Second {
+			t.Errorf("%d healthy messages took %v, want 9,000 within 2s", len(b.got()), time.Since(began))
+		}
+	})
+}

@@ -3,6 +3,7 @@
 package waves
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,14 +95,16 @@ func (c *Call) Run(ctx context.Context, send func(open []int) error) []error {
 
 // open fails the messages that follow a failed one of their key, and returns those still without an outcome.
 func (c *Call) open() (open []int) {
-	failed := make(map[string]bool)
+	failed := make(map[string]error) // the first error of each key
 	for i := range c.Messages {
 		switch m := &c.Messages[i]; {
 		case c.done[i]:
 			if c.errs[i] != nil && m.HasKey() {
-				failed[m.Key] = true
+				failed[m.Key] = cmp.Or(failed[m.Key], c.errs[i])
 			}
-		case m.HasKey() && failed[m.Key]:
+		case m.HasKey() && errors.Is(failed[m.Key], passthrough.ErrRecalled):
+			c.Settle(i, passthrough.ErrRecalled)
+		case m.HasKey() && failed[m.Key] != nil:
 			c.Settle(i, fmt.Errorf("%s: not sent, because an earlier message of its key was not accepted", c.name))
 		default:
 			open = append(open, i)

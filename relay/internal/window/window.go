@@ -310,6 +310,9 @@ func (w *Window) Trim(most Load, kinds ...Kind) {
 		if load.Below(most) {
 			break
 		}
+		if it.next != nil && it.next.Outcome != Left {
+			continue // nothing else could make the next item a head
+		}
 		load = load.Minus(it.Load())
 		w.set(it, Left)
 	}
