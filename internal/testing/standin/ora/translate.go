@@ -189,8 +189,10 @@ func limitRows(text string) string {
 	return limitRows(text[:from] + block + text[to:])
 }
 
-// edge walks from i in steps of 1 or -1 to the enclosing parenthesis, or past the end of the text.
+// edge walks from i in steps of 1 or -1 to the enclosing parenthesis, to the space beside a UNION ALL
+// at the same depth, or past the end of the text.
 func edge(text string, i, step int) int {
+	const union = " UNION ALL "
 	for depth := 0; i >= 0 && i < len(text); i += step {
 		switch text[i] {
 		case '(':
@@ -198,7 +200,8 @@ func edge(text string, i, step int) int {
 		case ')':
 			depth -= step
 		}
-		if depth < 0 {
+		atUnion := strings.HasPrefix(text[i:], union) || strings.HasSuffix(text[:i+1], union)
+		if depth < 0 || depth == 0 && atUnion {
 			break
 		}
 	}
