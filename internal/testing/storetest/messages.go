@@ -44,6 +44,15 @@ func Key(n int) string {
 	}
 }
 
+// keysByHash returns the first n keys of lane 1, in the order of their hashes.
+func keysByHash(n int) (keys []string) {
+	for i := range n {
+		keys = append(keys, Key(i))
+	}
+	slices.SortFunc(keys, func(a, b string) int { return cmp.Compare(dialect.KeyHash(a), dialect.KeyHash(b)) })
+	return keys
+}
+
 // Same reports whether two messages are equal, ignoring Delay. Nil and empty payloads differ.
 func Same(a, b dialect.Message) bool {
 	a.Delay, b.Delay = 0, 0
@@ -91,8 +100,7 @@ func delayed(d time.Duration, m dialect.Message) dialect.Message {
 // lettered returns a message for each topic. A topic's first letter, a to e, selects one of five
 // keys of lane 1, in the order of their hashes. Any other letter means no key.
 func lettered(topics string) (list []dialect.Message) {
-	keys := []string{Key(0), Key(1), Key(2), Key(3), Key(4)}
-	slices.SortFunc(keys, func(a, b string) int { return cmp.Compare(dialect.KeyHash(a), dialect.KeyHash(b)) })
+	keys := keysByHash(5)
 	for topic := range strings.FieldsSeq(topics) {
 		key := ""
 		if i := int(topic[0] - 'a'); i < len(keys) {

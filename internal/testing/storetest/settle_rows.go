@@ -185,4 +185,12 @@ func testPromote(f *Fixture) {
 	check("c1:dead* c3:held c4:held c5:dead* c6:held c8:held")
 	keepsDelay("c1", "c9")
 	check("c1:retry* c3:held c4:held c5:dead* c6:held c8:held c9:held")
+	// A dead row that blocks becomes the head, and the rows behind it stay held.
+	f.settleOnly(lease, dialect.Settlement{PublishedParked: f.ParkedRefs("c1", "c3", "c4")})
+	check("c5:dead* c6:held c8:held c9:held")
+	// A second head is held even if its key has no held row yet.
+	f.Exec(`DELETE FROM {parked}`)
+	f.Insert(lettered("a3 a4")...)
+	f.park(lease, "a3:retry* a4:retry*")
+	f.Is("parked", f.Parked(), "[a3:retry* a4:held]")
 }

@@ -66,6 +66,8 @@ var tests = []struct {
 	{"ReadyPaths", testReadyPaths},
 	{"ReadyReach", testReadyReach},
 	{"DueOneLane", testDueOneLane},
+	{"DueSeveralKeys", testDueSeveralKeys},
+	{"DueManyKeys", testDueManyKeys},
 	{"Requeue", testRequeue},
 	{"RequeueBefore", testRequeueBefore},
 	{"RequeueInFlight", testRequeueInFlight},
