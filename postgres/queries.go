@@ -365,8 +365,8 @@ WITH head AS MATERIALIZED ((
     ORDER BY p.available_at
     LIMIT $2::bigint
 )), share AS MATERIALIZED (
-    -- Further heads could not bring the share above the depth.
-    SELECT greatest($8::bigint, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking))) AS each
+    -- With this many heads, the share is below the depth.
+    SELECT greatest($8::bigint, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking OR $8::bigint > 0))) AS each
     FROM (SELECT blocking FROM head LIMIT $2::bigint / ($8::bigint + 1) + 1) AS h
 )
 SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,

@@ -55,7 +55,7 @@ func (d *driver) expired(it *window.Item) bool {
 	return !end.IsZero() && d.reachedOrSetTimer(d.relay.clock.local(end))
 }
 
-// expire gives a message up, with the later ones of its key that have expired too. The settle then frees the key.
+// expire gives a message up, with the expired ones right behind it in its key. The settle then frees the key.
 func (d *driver) expire(h *hold, head *window.Item) {
 	expired := h.window.Expire(head, func(it *window.Item) bool { return it.Kind != window.Unsent && d.expired(it) })
 	for _, it := range expired {

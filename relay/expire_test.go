@@ -3,6 +3,7 @@ package relay_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,14 +38,27 @@ func TestKeyGoesOnOnlyAfterTheSettle(t *testing.T) {
 					}
 					return nil
 				}}
-				e := &events{}
-				drain(t, c.o, b, relay.Config{OnDead: relay.PassKey, Observer: e})
-				if len(b.got()) != 50 || how == "expires" && count[relay.Settled](e) > 2 {
-					t.Errorf("%d messages took %d settles, want 50, and one settle for all expiries", len(b.got()), count[relay.Settled](e))
+				drain(t, c.o, b, relay.Config{OnDead: relay.PassKey})
+				if len(b.got()) != 50 {
+					t.Errorf("%d messages were published, want 50", len(b.got()))
 				}
 			})
 		}
 	}
+}
+
+func TestOneSettleExpiresTheFrontOfAKey(t *testing.T) {
+	withControls(t, 1, func(t *testing.T, c *controlled) {
+		late := outbox.Message{Key: "k", Deadline: time.Now()}
+		c.enqueue(t, c.o, slices.Repeat([]outbox.Message{late}, 100)...)
+		ids := c.enqueue(t, c.o, outbox.Message{Key: "k"}, late)
+		e := &events{}
+		drain(t, c.o, &broker{answer: always(relay.Permanent(errors.New("refused")))}, relay.Config{Observer: e})
+		if first := list[relay.Settled](e)[0]; first.Expired != 100 {
+			t.Errorf("the first settle has %d expiries, want 100", first.Expired)
+		}
+		c.wantState(t, dialect.Held, ids[1])
+	})
 }
 
 func TestRefusedExpiryHoldsItsKey(t *testing.T) {

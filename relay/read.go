@@ -11,6 +11,7 @@ import (
 // are new, or due ones: retries and scheduled messages. A message waits in its table while:
 //
 //   - its lane may not read, or has had no sign of it (shouldRead);
+//   - the broker seems unreachable, and the lane has tried one batch (wantsReady);
 //   - the lane's window has no room (makeRoom);
 //   - the other windows fill the relay's budget of messages (startRound, startSingle);
 //   - its lane has little traffic, and the last round is still under way (read);
@@ -73,6 +74,9 @@ func (d *driver) shouldRead(h *hold) bool {
 // wantsReady reports whether a poll, a wake-up or a settle has signaled ready messages. A
 // read that only skipped keys delays the next, since it may have passed thousands of rows.
 func (d *driver) wantsReady(h *hold) bool {
+	if h.reader.hadRows() && d.awaitsProbe() { // further messages would only be parked
+		return false
+	}
 	return h.reader.ready.wanted() && d.reachedOrSetTimer(h.reader.readyAt)
 }
 

@@ -49,6 +49,12 @@ func (d *driver) cutOff() bool {
 	return r.brokerWatch.unreachable.Load() && !d.reachedOrSetTimer(r.classes.SilentUntil())
 }
 
+// awaitsProbe reports whether the relay was cut off until a moment ago, and no try has had an answer since.
+func (d *driver) awaitsProbe() bool {
+	r := d.relay
+	return r.brokerWatch.unreachable.Load() && !d.reachedOrSetTimer(r.classes.SilentUntil().Add(d.cfg.PublishTimeout))
+}
+
 // readRetriesNow ends the waits that keep lanes from their retries while a breaker is open.
 func (d *driver) readRetriesNow() {
 	for i := range d.relay.lanes {

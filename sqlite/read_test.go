@@ -159,7 +159,7 @@ func TestReadyIgnoresReadUncommitted(t *testing.T) {
 	f.Is("the session's setting", dirty, true)
 }
 
-// Due spends its bytes on the heads first, and then on the held rows of one key after another.
+// Due spends its bytes on one key after another.
 func TestDueSpendsBytes(t *testing.T) {
 	f := fresh(t, storetest.Lanes)
 	a, b := storetest.Key(0), storetest.Key(1)
@@ -171,7 +171,7 @@ func TestDueSpendsBytes(t *testing.T) {
 		f.Park(lease, false, head)
 	}
 	f.Settle(lease, dialect.Settlement{Hold: storetest.RefsOf(f.ready(1))})
-	f.Is("due", f.Due(dialect.Limit{Rows: 100, Bytes: 6 * 9}), []string{a + ".1", a + ".2", a + ".3", a + ".4", ".1", b + ".1"})
+	f.Is("due", f.Due(dialect.Limit{Rows: 100, Bytes: 6 * 9}), []string{a + ".1", a + ".2", a + ".3", a + ".4", a + ".5", ".1"})
 }
 
 // TestDueSeesOneState checks that Due reads heads and held rows from one snapshot.

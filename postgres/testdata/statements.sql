@@ -568,7 +568,7 @@ WITH head AS MATERIALIZED ((
     ORDER BY p.available_at
     LIMIT $2::bigint
 )), share AS MATERIALIZED (
-    SELECT greatest($8::bigint, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking))) AS each
+    SELECT greatest($8::bigint, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking OR $8::bigint > 0))) AS each
     FROM (SELECT blocking FROM head LIMIT $2::bigint / ($8::bigint + 1) + 1) AS h
 )
 SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,

@@ -188,23 +188,22 @@ func (w *Window) setFollowers(it *Item, o Outcome) {
 	}
 }
 
-// Expire finishes a head as Expired. It also expires each later item of the key for which also
-// is true, so that one settle serves all, and puts the others back. It returns the expired items.
+// Expire finishes a head as Expired, and the key's next items for as long as also is true, so that
+// one settle serves all. It puts the key's other items back, and returns the expired ones.
 func (w *Window) Expire(head *Item, also func(*Item) bool) []*Item {
 	expired := []*Item{head}
-	for kept := head; kept.next != nil; {
-		it := kept.next
-		if !also(it) {
-			it.taken = false
-			kept = it
-			continue
-		}
-		kept.next = it.next
-		it.next = nil
-		w.set(it, Expired)
-		expired = append(expired, it)
+	last := head
+	for last.next != nil && also(last.next) {
+		next := last.next
+		last.next = nil // the rest waits for the last, since a settle may succeed only in part
+		w.set(last, Expired)
+		last = next
+		expired = append(expired, last)
 	}
-	w.Finish(head, Expired)
+	for it := last.next; it != nil; it = it.next {
+		it.taken = false
+	}
+	w.Finish(last, Expired)
 	return expired
 }
 
