@@ -56,7 +56,7 @@ func TestPlans(t *testing.T) {
 			"failParked":           `1, ` + many("1") + `, ` + many(anID) + `, ` + many("1") + `, ` + many("f") + `, ` + many("1") + `, ` + many("t") + `, ` + many("x"),
 			"hold":                 `1, ` + many("1") + `, ` + many(anID),
 			"discardReady":         `1, ` + many("1") + `, ` + many(anID),
-			"promote":              `1, , true` + many("1"),
+			"promote":              `1, ` + many("1") + `, true`,
 			"purge":                `0, 500`,
 			"recorded":             `'me', '7'`,
 			"purgeInbox":           `0, 500`,
