@@ -101,6 +101,9 @@ func (m *member) poll(ctx context.Context) kgo.Fetches {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	m.news.onAssign(cancel)
+	// A seek or a rebalance that meets the start of a fetch loop can leave a broker without one (franz-go 1.22.3).
+	// The client reports nothing. Resuming starts the loops that are missing.
+	m.kafka.ResumeFetchTopics(m.source.cfg.Topics...)
 	return m.kafka.PollRecords(ctx, receive.Batch)
 }
 

@@ -334,3 +334,13 @@ func TestLateMessageIsRecalled(t *testing.T) {
 	_, r, _ := orders(t)
 	suite.Recalls(t, connect(t, r, kafka.Config{}), "orders")
 }
+
+// A race inside the client can end its fetch loop. No hook reaches that race, so the test ends the loop in another way.
+func TestSourceWakesItsClient(t *testing.T) {
+	c, r, sink := orders(t)
+	count(t, r.open(t), "orders", 0, 2)
+	stopFetching := func(_ context.Context, k *kgo.Client, _ map[string][]int32) { k.PauseFetchTopics("orders") }
+	r.options = append(r.options, kgo.OnPartitionsAssigned(stopFetching))
+	awaitPosition(t, c, sink.Start(t, r.source(t, "orders")), 2)
+	sink.Counts(t, 2)
+}
