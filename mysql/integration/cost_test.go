@@ -150,6 +150,9 @@ func testCost(t *testing.T, stale bool, except ...string) {
 			f.OK(c.run())
 			n := reads() - before - own
 			t.Logf("%s reads %d", c.name, n)
+			if stale {
+				c.most += 4 // MariaDB 10.11 then reads two more entries in a round; a scan reads thousands
+			}
 			if n > c.most && !slices.Contains(except, strings.Fields(c.name)[0]) {
 				t.Errorf("%s reads %d rows and entries, want at most %d", c.name, n, c.most)
 			}

@@ -11,6 +11,15 @@ import (
 func testDueSeveralKeys(f *Fixture) { f.checkDueRuns(9) }
 func testDueManyKeys(f *Fixture)    { f.checkDueRuns(130) }
 
+// Heads without a key take their places too, so they leave a key no more than the depth.
+func testDueDepthBesideNoKeys(f *Fixture) {
+	f.Insert(lettered("a1 a2 a3 a4 a5 a6 s t u v w x y")...)
+	lease := f.Claim(1, "me")
+	f.park(lease, "a1:retry* a2:held a3:held a4:held a5:held a6:held s:retry t:retry u:retry v:retry w:retry x:retry y:retry")
+	f.Exec(`UPDATE {parked} SET available_at = {past} WHERE topic = {arg}`, Text("a1"))
+	f.Is("the key's rows", f.dueRuns(dialect.Limit{Rows: 8, Depth: 3})[0], "[a1 a2 a3 a4]")
+}
+
 // checkDueRuns checks that each of n keys gets its own held rows, up to its share or its next blocking row.
 func (f *Fixture) checkDueRuns(n int) {
 	keys := keysByHash(n + 2)

@@ -67,6 +67,7 @@ var tests = []struct {
 	{"ReadyReach", testReadyReach},
 	{"DueOneLane", testDueOneLane},
 	{"DueSeveralKeys", testDueSeveralKeys},
+	{"DueDepthBesideNoKeys", testDueDepthBesideNoKeys},
 	{"DueManyKeys", testDueManyKeys},
 	{"Requeue", testRequeue},
 	{"RequeueBefore", testRequeueBefore},
