@@ -27,7 +27,7 @@ init_postgres() {
 		unix_socket_directories = ''
 		max_connections = 300
 		wal_level = logical
-		max_prepared_transactions = 2
+		max_prepared_transactions = $(($1 < 15 ? 0 : 2))
 		max_wal_senders = 50
 		max_replication_slots = 50
 		fsync = off

@@ -35,7 +35,7 @@ func (w *world) poisonLives() bool {
 
 // halvings returns how many crashes may be needed to narrow a batch down to 16 suspects.
 func (w *world) halvings() (n int) {
-	for suspects := w.Config.Batch; suspects > 16; suspects /= 2 {
+	for suspects := w.Config.Batch; suspects > 16 && !w.Serial; suspects /= 2 {
 		n++
 	}
 	return n

@@ -17,7 +17,7 @@ import (
 const (
 	// doubtFor is the time between two looks at a topic that is not known to have a subscription.
 	doubtFor = time.Second
-	// patience is how long messages wait for a topic's first answer, and briefWait for one that would only confirm the last.
+	// patience is how long failed looks keep a new topic's messages back. briefWait is the wait for an answer that would only confirm the last.
 	patience  = 3 * time.Second
 	briefWait = time.Second
 	// lookTimeout bounds a look, which outlives the calls that wait for it.
@@ -118,7 +118,10 @@ func (ts *Topics) lookIfDue(ctx context.Context, name string) (*topic, *look) {
 		return t, t.look
 	}
 	wait := patience
-	if t.passes() {
+	switch {
+	case t.until.IsZero(): // a first look that is only slow must not fail messages
+		wait = lookTimeout
+	case t.passes():
 		wait = briefWait
 	}
 	t.last, t.err = Unknown, errNoAnswer
