@@ -152,23 +152,16 @@ func TestThrottledKeyIsParked(t *testing.T) {
 }
 
 func TestSharedCallThrottlesNoOtherTopic(t *testing.T) {
-	withControls(t, 4, func(t *testing.T, c *controlled) {
-		b := &broker{ordered: true, answer: failingTopic("payments", errThrottled)}
-		p := relay.Wrap(b, func(ctx context.Context, m []relay.Message, next relay.Publisher) []error {
-			time.Sleep(30 * time.Millisecond)
-			return next.Publish(ctx, m)
-		})
-		for range 100 {
-			c.fill("orders", 90, 0)
-			c.fill("payments", 10, 0)
-		}
-		began := time.Now()
-		defer run(t, c.o, p, relay.Config{})()
-		for len(b.got()) < 9000 && time.Since(began) < time.Minute {
-			time.Sleep(200 * time.Millisecond)
-		}
-		if time.Since(began) > 2*time.Second {
-			t.Errorf("%d healthy messages took %v, want 9,000 within 2s", len(b.got()), time.Since(began))
+	withControls(t, 1, func(t *testing.T, c *controlled) {
+		c.fill("orders", 10, 0)
+		c.fill("payments", 10, 0)
+		e := &events{}
+		defer run(t, c.o, &broker{ordered: true, answer: failingTopic("payments", errThrottled)}, relay.Config{Observer: e})()
+		time.Sleep(100 * time.Millisecond)
+		c.fill("orders", 100, 0)
+		time.Sleep(aPoll)
+		if !slices.ContainsFunc(list[relay.Attempted](e), func(a relay.Attempted) bool { return len(a.Messages) == 100 }) {
+			t.Error("100 healthy messages did not go in one call")
 		}
 	})
 }
