@@ -322,6 +322,8 @@ const readyRestSQL = `created_at, revision, nullif(replay, 0),
 const ageSQL = `(date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint`
 
 // readyRangeSQL selects the lane's rows after $2, if that position came from this server.
+//
+//nolint:unqueryvet // columns that pass through the inner query
 const readyRangeSQL = `FROM (
         SELECT r.* FROM {ready} AS r, ` + thousandSQL + `
         WHERE r.lane = (SELECT $1::int)
@@ -342,7 +344,6 @@ const readyBlockedSQL = `CASE WHEN (
         ORDER BY p.seq LIMIT 1) IS NOT NULL
     END`
 
-//nolint:unqueryvet // columns that pass through the inner queries
 const dueSQL = `
 -- Reads heads by parked_due_at, and passes the keys in $4, the topics in $5 and the pairs of
 -- topic and type in $6 and $7. The heads of the shelf from $9 to $10 come last. After a blocking
