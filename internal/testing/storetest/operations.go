@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"database/sql"
 	"fmt"
 	"math"
 	"time"
@@ -26,6 +27,7 @@ func (f *Fixture) CheckRequeue() {
 	f.Is("parked", f.Parked(), []string{"first:retry*", "second:held", "twin:scheduled"})
 	paused := dialect.Limit{Rows: 9, Paused: []string{"first"}, PausedTypes: []dialect.TopicType{{Topic: "first", Type: "other"}}}
 	f.Is("due messages with a paused topic", f.Due(paused), "[]")
+	f.Is("due messages beside an empty shelf", f.Due(dialect.Limit{Rows: 9, Shelf: sql.Null[int]{Valid: true}}), "[first second]")
 }
 
 // CheckRevisions numbers four messages, one of them large, and records a consumer's progress.
