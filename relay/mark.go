@@ -76,7 +76,7 @@ func (m *marking) add(it *window.Item, mark dialect.Failure) {
 	m.marks = append(m.marks, mark)
 }
 
-// attach gives each item of a marking the function that stores it.
+// attach gives each item of a marking the function that stores it. A wait in sync.Once would stop the virtual time of tests.
 func (d *driver) attach(h *hold, m marking) {
 	var begun atomic.Bool
 	var err error

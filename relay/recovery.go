@@ -14,7 +14,7 @@ import (
 // brokerWatch links the driver and watchBroker.
 type brokerWatch struct {
 	seen        int            // the classes' recoveries that the driver has followed
-	checked     time.Time      // the end of the last delay for which the driver has asked for a check
+	checked     time.Time      // the last value sent on check
 	check       chan time.Time // asks watchBroker to look for the broker until then
 	unreachable atomic.Bool    // the last probe could not connect
 	reconnected atomic.Bool    // watchBroker has seen the broker return

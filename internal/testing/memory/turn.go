@@ -87,7 +87,7 @@ func (m *Store) Due(ctx context.Context, _ dialect.DB, lane int, limit dialect.L
 		now := m.Now()
 		for i := range m.ParkedRows {
 			r := &m.ParkedRows[i]
-			due := r.due(dialect.Retry, now) || limit.Shelf.Valid && r.on(limit.Shelf.V)
+			due := r.due(dialect.Retry, now) || limit.Shelf.Valid && r.Shelf() == limit.Shelf.V
 			if r.Lane == lane && due && !m.excepted(r, &limit) {
 				heads = append(heads, r)
 			}
@@ -114,10 +114,6 @@ func (m *Store) Due(ctx context.Context, _ dialect.DB, lane int, limit dialect.L
 		return nil
 	})
 	return b.rows, err
-}
-
-func (r *Row) on(shelf int) bool {
-	return r.State == dialect.Retry && !r.Due.Before(dialect.ShelfStart(shelf)) && r.Due.Before(dialect.ShelfStart(shelf+1))
 }
 
 // Ready implements [dialect.Turn].
