@@ -33,6 +33,8 @@ type InvalidError struct {
 	Field string
 	// Reason says what is wrong and what to do, without the field's content.
 	Reason string
+
+	cause error
 }
 
 // Error names the message, the field and the remedy.
@@ -42,6 +44,9 @@ func (e *InvalidError) Error() string {
 	}
 	return e.Field + " " + e.Reason
 }
+
+// Unwrap returns the error of the [Codec], if that has failed.
+func (e *InvalidError) Unwrap() error { return e.cause }
 
 // Is reports whether target is [ErrInvalid].
 func (e *InvalidError) Is(target error) bool { return target == ErrInvalid }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
 
 	"github.com/google/uuid"
@@ -17,11 +18,15 @@ import (
 type Event[T any] struct {
 	// Topic and Type are those of [Message]. A consumer needs only Type.
 	Topic, Type string
-	// Codec converts the payload. Default: JSON, by package encoding/json.
+	// Codec converts the payload. Default: JSON, by package encoding/json. That decodes an
+	// empty payload, such as a Kafka tombstone, as nil if T can be nil.
 	Codec Codec[T]
 }
 
 // Codec converts values to payloads and back. Its errors are logged, so they must not quote the payload.
+//
+// If Decode fails, a consumer makes the message dead. If the failure may pass, as an outage of a
+// schema registry does, mark the error with consumer.Unavailable or consumer.RetryLater.
 type Codec[T any] interface {
 	// ContentType returns the media type of the payloads.
 	ContentType() string
@@ -47,7 +52,7 @@ func (e Event[T]) Enqueue(ctx context.Context, o *Outbox, tx Tx, key string, val
 func (e Event[T]) Message(key string, value T) (Message, error) {
 	payload, err := e.codec().Encode(value)
 	if err != nil {
-		return Message{}, &InvalidError{Field: "payload", Reason: "cannot be encoded: " + err.Error()}
+		return Message{}, &InvalidError{Field: "payload", Reason: "cannot be encoded: " + err.Error(), cause: err}
 	}
 	return Message{Topic: e.Topic, Key: key, Type: e.Type, ContentType: e.codec().ContentType(), Payload: payload}, nil
 }
@@ -74,10 +79,9 @@ func (jsonCodec[T]) ContentType() string { return defaultContentType }
 
 func (jsonCodec[T]) Encode(value T) ([]byte, error) { return json.Marshal(value) }
 
-// Decode accepts an empty payload only for struct{}, the type of an event without data.
 func (jsonCodec[T]) Decode(payload []byte) (value T, err error) {
-	if _, none := any(value).(struct{}); none && len(payload) == 0 {
-		return value, nil
+	if len(payload) == 0 {
+		return value, checkEmpty(reflect.TypeFor[T]())
 	}
 	err = json.Unmarshal(payload, &value)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
@@ -90,6 +94,19 @@ func (jsonCodec[T]) Decode(payload []byte) (value T, err error) {
 		return value, errors.New(quoted.ReplaceAllString(err.Error(), `"…"`))
 	}
 	return value, nil
+}
+
+// checkEmpty returns an error if the zero value of t could be mistaken for data.
+func checkEmpty(t reflect.Type) error {
+	if t == reflect.TypeFor[struct{}]() {
+		return nil
+	}
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Map, reflect.Slice, reflect.Interface:
+		return nil
+	default:
+		return fmt.Errorf("it is empty: to get a tombstone as nil, use Event[*%v]", t)
+	}
 }
 
 // quoted matches the parts of an error that may repeat the payload.

@@ -39,10 +39,22 @@ func RetryLater(err error, delay time.Duration) error {
 	return &handling.LaterError{Err: err, Delay: min(delay, longest)}
 }
 
+// decodeError makes a codec's error permanent, unless it has a mark.
+func decodeError(err error) error {
+	_, later := errors.AsType[*handling.LaterError](err)
+	if later || relay.IsUnavailable(err) || relay.AskedDelay(err) > 0 {
+		return err
+	}
+	return Permanent(err)
+}
+
 // markError marks the error of a transaction for the relay. It records a panic, so that the second is permanent.
 func (t *transaction) markError(ctx context.Context, err error) error {
 	c := t.consumer
-	err = shell.AddressError(pool.Explain(c.outbox.Store(), c.outbox.DB(), err), shell.Selector(c.outbox.Tables()))
+	err = pool.Explain(c.outbox.Store(), c.outbox.DB(), err)
+	if t.err == nil { // a handler's error may be about another outbox
+		err = shell.AddressError(err, shell.Selector(c.outbox.Tables()))
+	}
 	failure, _ := errors.AsType[*outbox.Error](err)
 	switch {
 	case errors.Is(err, optional.ErrStale):

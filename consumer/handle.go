@@ -77,7 +77,7 @@ func register[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], ba
 		for i := range messages {
 			value, err := event.Decode(messages[i].Payload)
 			if err != nil {
-				return Permanent(err)
+				return decodeError(err)
 			}
 			values[i] = value
 		}
