@@ -60,9 +60,8 @@ func (*Consumer) OneByOne(string) bool { return true }
 func (c *Consumer) Classify(_, messageType string) relay.Class {
 	h := c.handlerOf(messageType)
 	class := relay.Class{Name: messageType, CountsTimeouts: true, Rules: &h.rules}
-	onlyHandler := h.run != nil && len(c.handlers) == 1
-	ownLimits := h.rules.Calls != 0 || h.batches
-	if onlyHandler && !ownLimits {
+	ownLimits := h.rules.Calls != 0 || h.rules.Batch > 0
+	if h.rules.Only && !ownLimits {
 		class.Name = ""
 	}
 	return class
@@ -73,21 +72,53 @@ func (c *Consumer) handlerOf(messageType string) *handler {
 	if h := c.handlers[messageType]; h != nil {
 		return h
 	}
+	if c.ignored[messageType] || c.cfg.SkipUnknown && c.cfg.UnknownWait <= 0 {
+		return &c.skipped
+	}
 	return &c.others
 }
 
-// apply handles messages of one type in one transaction. It returns an outcome for each, or an error for all.
-func (c *Consumer) apply(ctx context.Context, messages []relay.Message) ([]Outcome, error) {
-	m := &messages[0]
-	h := c.handlerOf(m.Type)
-	if h.run == nil {
-		if err := c.handleUnknown(ctx, m); err != nil {
-			return nil, err
+// handles reports whether m's type has a handler.
+func (c *Consumer) handles(m *relay.Message) bool { return c.handlers[m.Type] != nil }
+
+// apply handles messages in one transaction. They have one type, apart from those that are
+// skipped, and each has its own context. It returns an outcome for each, or an error for all.
+func (c *Consumer) apply(contexts []context.Context, messages []relay.Message) ([]Outcome, error) {
+	t := &transaction{consumer: c, handler: c.handlerOf(messages[0].Type), batch: len(messages) > 1}
+	outcomes := slices.Repeat([]Outcome{Skipped}, len(messages))
+	var places []int // where the transaction's messages are among all
+	for i := range messages {
+		m := &messages[i]
+		if c.handles(m) {
+			t.handler = c.handlerOf(m.Type)
+		} else if err := c.handleUnknown(contexts[i], m); err != nil {
+			return nil, t.markUnknown(err)
 		}
-		if !c.byRevision(m) { // otherwise its revision counts
-			return []Outcome{Skipped}, nil
+		if c.handles(m) || c.byRevision(m) { // a skipped message's revision counts
+			t.messages = append(t.messages, *m)
+			t.contexts = append(t.contexts, contexts[i])
+			places = append(places, i)
+			outcomes[i] = Duplicate
 		}
 	}
+	if len(places) == 0 {
+		return outcomes, nil
+	}
+	if err := c.transact(t.contexts[0], t); err != nil {
+		return nil, err
+	}
+	for _, i := range t.fresh {
+		outcomes[places[i]] = Skipped
+		if c.handles(&t.messages[i]) {
+			outcomes[places[i]] = Handled
+		}
+	}
+	return outcomes, nil
+}
+
+// transact runs a transaction within its handler's limits, and adds it to the lane's trail.
+func (c *Consumer) transact(ctx context.Context, t *transaction) error {
+	h := t.handler
 	var late error
 	if h.timeout < h.rules.Timeout { // the relay's timeout also covers earlier revisions of other types
 		var cancel context.CancelFunc
@@ -99,26 +130,19 @@ func (c *Consumer) apply(ctx context.Context, messages []relay.Message) ([]Outco
 		end := c.budget.pacer.begin(ctx)
 		defer end()
 	}
-	t := &transaction{consumer: c, handler: h, messages: messages, step: c.trail(ctx).Next()}
+	t.step = c.trail(ctx).Next()
 	if err := t.run(handling.WithTimeout(ctx)); err != nil {
 		timedOut := late != nil && errors.Is(context.Cause(ctx), late)
 		if timedOut && !errors.Is(err, late) {
 			err = fmt.Errorf("%w: %w", late, err)
 		}
-		return nil, t.markError(ctx, err)
+		return t.markError(ctx, err)
 	}
 	if len(t.fresh) > 0 {
 		t.step.Committed(ctx, t.firstFreshID())
 	} else {
 		c.trail(ctx).Found(ctx, t.ids...)
 	}
-	outcomes := slices.Repeat([]Outcome{Duplicate}, len(messages))
-	for _, i := range t.fresh {
-		outcomes[i] = Handled
-		if h.run == nil {
-			outcomes[i] = Skipped
-		}
-	}
 	c.receipts.drop(t.ids) //nolint:contextcheck // that outlives the call
-	return outcomes, nil
+	return nil
 }

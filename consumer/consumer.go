@@ -22,7 +22,7 @@
 //
 //   - the error is marked by [Permanent],
 //   - the handler panics for the second time,
-//   - the payload does not decode, or
+//   - the payload does not decode, and the codec's error has no mark, or
 //   - the handler fails after its transaction was committed.
 //
 // A dead message holds its key until an operator requeues or discards it.
@@ -126,7 +126,8 @@ type Consumer struct {
 	usesFlags  bool // transactions write flags; see early.go
 	receiver   *receive.Receiver
 	handlers   map[string]*handler
-	others     handler // for types without a handler
+	skipped    handler // for types that are skipped at once
+	others     handler // for all other types without a handler
 	ignored    map[string]bool
 	middleware []Middleware
 	started    atomic.Bool
@@ -203,6 +204,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	}
 	_, c.usesFlags = dialect.As[optional.EarlyCommitter](o.Store())
 	c.budget = joinBudget(o)
+	c.skipped.begin = untyped(c.begin)
 	c.others.begin = untyped(c.begin)
 	c.records = trail.Inbox{Dialect: o.Dialect(), Store: o.Store(), DB: o.DB(), Tables: o.Tables(), Consumer: cfg.Name}
 	c.receipts.init(c)

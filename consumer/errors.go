@@ -3,9 +3,6 @@ package consumer
 import (
 	"context"
 	"errors"
-	"fmt"
-	"runtime"
-	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -61,6 +58,8 @@ func (t *transaction) markError(ctx context.Context, err error) error {
 		return optional.ErrStale
 	case errors.As(err, new(earlyError)):
 		return Permanent(err) // every message of a batch may have had an effect
+	case t.batch && t.isConflict(err):
+		return t.resolveConflict(ctx, err)
 	case t.ran, relay.IsPermanent(err): // the error keeps its own marks
 	case ctx.Err() != nil: // the time ran out before the handler began
 		return Unavailable(err)
@@ -71,8 +70,9 @@ func (t *transaction) markError(ctx context.Context, err error) error {
 		// may be: another instance may be handling it.
 		return Unavailable(err)
 	}
-	outage := relay.IsUnavailable(err) && !relay.IsPermanent(err)
-	if len(t.messages) > 1 && !outage {
+	// A batch handler's outage is that of all its messages. Any other handler speaks only for one.
+	outage := t.handler.batches && relay.IsUnavailable(err) && !relay.IsPermanent(err)
+	if t.batch && !outage {
 		return &handling.SplitError{Cause: err.Error()}
 	}
 	if _, panicked := errors.AsType[*panicError](err); panicked {
@@ -84,40 +84,10 @@ func (t *transaction) markError(ctx context.Context, err error) error {
 	return err
 }
 
-// callHandler calls a handler, and turns its panic into an error.
-func callHandler(ctx context.Context, tx any, h *handler, messages []relay.Message) (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = &panicError{value: v, place: panicPlace()}
-		}
-	}()
-	return h.run(context.WithValue(ctx, messagesKey{}, messages), tx, messages)
-}
-
-type panicError struct {
-	value any
-	place string
-}
-
-func (e *panicError) Error() string {
-	return fmt.Sprintf("handler panicked: %v, at %s", e.value, e.place)
-}
-
-// panicPlace returns the innermost calls of the panic that its caller has recovered.
-func panicPlace() string {
-	var pcs [32]uintptr
-	n := runtime.Callers(3, pcs[:])
-	frames := runtime.CallersFrames(pcs[:n])
-	var calls []string
-	for more := true; more && len(calls) < 4; {
-		var f runtime.Frame
-		f, more = frames.Next()
-		if strings.Contains(f.Function, "outbox-suite/outbox/consumer.") {
-			break
-		}
-		if !strings.HasPrefix(f.Function, "runtime.") && !strings.HasPrefix(f.Function, "internal/runtime/") {
-			calls = append(calls, fmt.Sprintf("%s:%d", f.File, f.Line))
-		}
+// markUnknown marks the error of a message without a handler for the relay.
+func (t *transaction) markUnknown(err error) error {
+	if t.batch && relay.IsPermanent(err) {
+		return &handling.SplitError{Cause: err.Error()}
 	}
-	return strings.Join(calls, " from ")
+	return err
 }

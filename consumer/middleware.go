@@ -21,8 +21,8 @@ const (
 // Middleware surrounds each attempt at a message, outside its transaction. It must call next and
 // return its error. The handler gets the context that next was given.
 //
-// In a batch, the calls for all messages nest, so middleware must not wait for its own call for another
-// message. The handler gets the first message's context.
+// If the consumer has a batch handler or Settings.ShareTx, the calls for several messages may nest. Middleware
+// must then not wait for its own call for another message. A batch handler gets the first message's context.
 type Middleware func(ctx context.Context, m relay.Message, next func(context.Context) (Outcome, error)) (Outcome, error)
 
 // Use adds middleware, for example for traces. The one added first runs first.
@@ -31,10 +31,10 @@ func (c *Consumer) Use(m Middleware) {
 	c.middleware = append(c.middleware, m)
 }
 
-// attempt handles messages of one type in one transaction, inside the middleware.
+// attempt handles messages in one transaction, inside the middleware.
 func (c *Consumer) attempt(ctx context.Context, messages ...relay.Message) error {
 	var (
-		first    context.Context
+		contexts = make([]context.Context, len(messages))
 		outcomes []Outcome
 		failure  error
 		nest     func(i int) error
@@ -42,13 +42,11 @@ func (c *Consumer) attempt(ctx context.Context, messages ...relay.Message) error
 	// nest runs the middleware of message i around that of the next. The innermost call applies them all.
 	nest = func(i int) error {
 		next := func(ctx context.Context) (_ Outcome, err error) {
-			if i == 0 {
-				first = ctx //nolint:fatcontext // it is passed on, not nested
-			}
+			contexts[i] = ctx
 			if i+1 < len(messages) {
 				err = nest(i + 1)
 			} else {
-				outcomes, failure = c.apply(first, messages)
+				outcomes, failure = c.apply(contexts, messages)
 				err = failure
 			}
 			if err != nil || outcomes == nil {

@@ -47,13 +47,14 @@ func (n *notes) startWait(messageType string) time.Duration {
 }
 
 // add counts an event of m's type. It logs the first, and then one a minute.
-func (n *notes) add(ctx context.Context, line string, m *relay.Message) {
+func (n *notes) add(ctx context.Context, line string, m *relay.Message, more ...any) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	entry := n.ensure(m.Type)
 	entry.count++
 	if time.Since(entry.logged) >= time.Minute {
 		entry.logged = time.Now()
-		n.log.WarnContext(ctx, line, "id", m.ID, "topic", m.Topic, "type", m.Type, "total", entry.count)
+		args := []any{"id", m.ID, "topic", m.Topic, "type", m.Type, "total", entry.count}
+		n.log.WarnContext(ctx, line, append(args, more...)...)
 	}
 }

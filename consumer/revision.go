@@ -117,7 +117,7 @@ func (t *transaction) resolvePast(ctx context.Context) error {
 		return err
 	}
 	sent, err := time.Parse(time.RFC3339Nano, m.Headers["origintime"])
-	if err == nil && c.mayBePurged(sent) {
+	if err == nil && mayBePurged(sent) {
 		t.ids, t.flags = nil, nil // it has no record, so its receipt must stay
 		return nil
 	}

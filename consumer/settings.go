@@ -25,15 +25,21 @@ type Settings struct {
 	// Concurrency is the most runs of this handler at a time, in each instance. Default: no limit of its own;
 	// see Config.Concurrency.
 	Concurrency int
-	// BatchSize is the most messages that a batch handler gets. A batch comes from one lane, and is no larger
-	// than what the relay reads from it; see relay.Config.Batch. Default: 100.
+	// BatchSize is the most messages that a batch handler gets, or that share a transaction. A batch comes from one lane, and is
+	// no larger than what the relay reads from it; see relay.Config.Batch. Default: 100, or 32 for a shared transaction.
 	BatchSize int
 	// BatchWait is how long a message waits for others to fill its batch. Default: 25ms.
 	BatchWait time.Duration
+	// ShareTx lets a handler of single messages handle several in one transaction while they are backlogged. It never waits
+	// for more. If the transaction fails, each message is tried alone, at no cost in attempts. The messages
+	// hold each other's locks, and one's failure repeats the others' outside calls. If Config.Handlers
+	// sets it, a BatchSize of 1 turns it off for one type. Default: false.
+	ShareTx bool
 }
 
 const (
 	defaultBatchSize = 100
+	defaultShareSize = 32
 	defaultBatchWait = 25 * time.Millisecond
 )
 
@@ -72,6 +78,7 @@ func (s Settings) or(d Settings) Settings {
 		Concurrency: cmp.Or(s.Concurrency, d.Concurrency),
 		BatchSize:   cmp.Or(s.BatchSize, d.BatchSize),
 		BatchWait:   cmp.Or(s.BatchWait, d.BatchWait),
+		ShareTx:     s.ShareTx || d.ShareTx,
 	}
 }
 
@@ -85,8 +92,11 @@ func (c *Consumer) Configure(messageType string, s Settings) {
 	switch {
 	case h == nil:
 		err = errors.New("it has no handler: call Handle first")
-	case !h.batches && (s.BatchSize != 0 || s.BatchWait != 0):
-		err = errors.New("its handler takes one message at a time: use HandleBatch, or leave out the batch's size and wait")
+	case h.batches:
+	case s.BatchWait != 0:
+		err = errors.New("its handler takes one message at a time: use HandleBatch, or leave out BatchWait")
+	case s.BatchSize != 0 && !s.or(c.cfg.Handlers).ShareTx:
+		err = errors.New("its handler takes one message at a time: use HandleBatch, set ShareTx, or leave out BatchSize")
 	}
 	if err != nil {
 		panic(fmt.Sprintf("consumer: configure type %q: %v", messageType, err))
@@ -97,21 +107,17 @@ func (c *Consumer) Configure(messageType string, s Settings) {
 
 // deriveRules turns the settings of all handlers into rules for the relay.
 func (c *Consumer) deriveRules() {
-	all := append(slices.Collect(maps.Values(c.handlers)), &c.others)
+	all := append(slices.Collect(maps.Values(c.handlers)), &c.skipped, &c.others)
 	var longest time.Duration
 	for _, h := range all {
 		s := h.settings.or(c.cfg.Handlers)
 		h.timeout = s.Timeout
 		longest = max(longest, s.Timeout)
-		h.rules = handling.Rules{
-			Timeout: s.Timeout, MaxAttempts: s.MaxAttempts, RetryMin: s.RetryMin, RetryMax: s.RetryMax, Calls: s.Concurrency,
-			Inbox: &c.records, Consumer: c.identity, Registered: h.run != nil,
-			Enter: func(ctx context.Context) (func(), error) { return c.budget.enter(ctx, h, c.notes.log) },
-		}
-		if h.batches {
-			h.rules.Batch = cmp.Or(s.BatchSize, defaultBatchSize)
-			h.rules.Wait = cmp.Or(s.BatchWait, defaultBatchWait)
-		}
+		h.rules = c.rulesOf(h, s)
+	}
+	c.skipped.rules.Ignored = true
+	if slices.ContainsFunc(all, func(h *handler) bool { return h.rules.Batch > 1 }) { // otherwise middleware must not nest
+		c.skipped.rules.Batch = defaultBatchSize
 	}
 	if !c.cfg.Revisions || longest == 0 {
 		return
@@ -122,4 +128,23 @@ func (c *Consumer) deriveRules() {
 		h.timeout = cmp.Or(h.timeout, fallback)
 		h.rules.Timeout = max(longest, fallback)
 	}
+}
+
+// rulesOf returns the rules of a handler that has the settings s.
+func (c *Consumer) rulesOf(h *handler, s Settings) handling.Rules {
+	r := handling.Rules{
+		Timeout: s.Timeout, MaxAttempts: s.MaxAttempts, RetryMin: s.RetryMin, RetryMax: s.RetryMax, Calls: s.Concurrency,
+		Inbox: &c.records, Consumer: c.identity, Registered: h.run != nil,
+		Enter: func(ctx context.Context) (func(), error) { return c.budget.enter(ctx, h, c.notes.log) },
+	}
+	r.Only = r.Registered && len(c.handlers) == 1
+	switch {
+	case h.batches:
+		r.Batch = cmp.Or(s.BatchSize, defaultBatchSize)
+		r.Wait = cmp.Or(s.BatchWait, defaultBatchWait)
+	case r.Registered && s.ShareTx:
+		r.Batch = cmp.Or(s.BatchSize, defaultShareSize)
+		r.Shares = true
+	}
+	return r
 }

@@ -25,6 +25,8 @@ type transaction struct {
 	consumer *Consumer
 	handler  *handler
 	messages []relay.Message
+	contexts []context.Context // from each message's middleware
+	batch    bool              // the relay's call has several messages, so an error must not count against them all
 	step     *trail.Step
 
 	tx    any      // what the handler gets
@@ -41,7 +43,7 @@ type transaction struct {
 func (t *transaction) run(ctx context.Context) error {
 	c := t.consumer
 	job := once.Job{
-		Dialect: c.outbox.Dialect(), Store: c.outbox.Store(), Tries: once.Tries,
+		Dialect: c.outbox.Dialect(), Store: c.outbox.Store(), Tries: once.Tries, StopAtConflict: t.batch,
 		Begin: t.begin, Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept,
 	}
 	handled, err := job.Do(ctx)
@@ -157,19 +159,9 @@ func (t *transaction) insert(ctx context.Context, tx dialect.Tx, ids []string) (
 
 // effect calls the handler.
 func (t *transaction) effect(ctx context.Context, tx dialect.Tx) error {
-	if t.handler.run != nil && len(t.fresh) > 0 {
-		fresh := t.messages
-		if len(t.fresh) < len(fresh) {
-			fresh = make([]relay.Message, len(t.fresh))
-			for i, at := range t.fresh {
-				fresh[i] = t.messages[at]
-			}
-		}
-		t.ran = true
-		t.err = callHandler(ctx, t.tx, t.handler, fresh)
-		if t.err != nil {
-			return t.err
-		}
+	t.err = t.callHandler(ctx)
+	if t.err != nil {
+		return t.err
 	}
 	if err := t.deleteFlags(ctx, tx); err != nil {
 		return err

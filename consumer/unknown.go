@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/reserved"
@@ -59,7 +60,8 @@ func (c *Consumer) handleUnknown(ctx context.Context, m *relay.Message) error {
 // expectsReceipt reports whether the inbox must know m, unless a producer has enqueued it.
 func (c *Consumer) expectsReceipt(m *relay.Message) bool {
 	replayed := m.Replay != 0 || m.Headers[reserved.ReplayOf] != ""
-	return c.cfg.Source != nil && !replayed && !c.mayBePurged(m.CreatedAt)
+	received := m.Headers[reserved.Via] != ""
+	return c.cfg.Source != nil && !replayed && !received && !mayBePurged(m.CreatedAt)
 }
 
 // missingReceiptError returns the error for a message that had no receipt. The database may have lost both, and may have
@@ -81,7 +83,9 @@ func (c *Consumer) missingReceiptError(ctx context.Context, m *relay.Message) er
 	return Permanent(fmt.Errorf("the message was enqueued here, not received: give the consumer another prefix than %q, which a producer uses", c.outbox.Tables().Prefix))
 }
 
-// mayBePurged reports whether the inbox may have forgotten a message of this time.
-func (c *Consumer) mayBePurged(at time.Time) bool {
-	return c.cfg.Relay.InboxRetention > 0 && time.Since(at) >= c.cfg.Relay.InboxRetention
+// mayBePurged reports whether the inbox may have forgotten a message of this time. The relay's own
+// retention does not decide that, since an operator may purge too.
+func mayBePurged(at time.Time) bool {
+	const skew = time.Hour
+	return time.Since(at) >= inbox.DefaultMinRetention-skew
 }

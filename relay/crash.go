@@ -131,7 +131,7 @@ func (d *driver) callSize(q *window.Queue) int {
 	case q.Flow.Single():
 		return 1
 	case q.Flow.Class.IsHandler():
-		return max(1, q.Flow.Class.Rules.Batch)
+		return q.Flow.Class.BatchSize(d.now)
 	case r.serial != nil && r.serial.OneByOne(q.Topic):
 		return 1
 	case r.ordered:

@@ -40,7 +40,7 @@ type driver struct {
 	settleAt    time.Time // the earliest time for the next round's settle
 	ending      bool      // the run is ending, so no more lanes are claimed
 	refusal     error     // why the relay may not serve the outbox
-	parts       int       // counts the halves of failed batches
+	parts       int       // counts the parts of failed batches
 	polls       poller
 	suspects    suspects
 }

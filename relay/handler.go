@@ -10,13 +10,11 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/lastreason"
 	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/relay/internal/class"
-	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// This file applies the rules of a consumer's handlers: their own limits, their trails, and batches.
+// This file applies the rules of a consumer's handlers: their own limits and their trails.
 
 // rules returns a class's rules, with the relay's settings for those that it lacks.
 func (c *Config) rules(of *class.Class) (r handling.Rules) {
@@ -86,47 +84,6 @@ func hasNoResult(err error) bool {
 		return false
 	}
 	return !isSplit(err) && !IsPermanent(err) && !IsUnavailable(err)
-}
-
-// takeBatch takes the messages for a handler's next call, from all topics. A message that has failed before goes alone.
-func (d *driver) takeBatch(w *window.Window, q *window.Queue, most int) []*window.Item {
-	first := q.Front()
-	fits := func(it *window.Item) bool {
-		sameRules := it.Flow == first.Flow && it.Kind == first.Kind && it.Gate == first.Gate
-		if !sameRules || it.Part != first.Part || d.expired(it) {
-			return false
-		}
-		return it.Row.Attempts == 0 && lastreason.Parse(it.Row.LastReason) != lastreason.Split
-	}
-	if most <= 1 || q.Flow.Single() || !fits(first) {
-		return q.Take(1)
-	}
-	items := q.TakeWhile(most, fits)
-	for _, other := range w.Queues() {
-		items = append(items, other.TakeWhile(most-len(items), fits)...)
-	}
-	return window.Follow(items, most, fits)
-}
-
-// shouldSplit reports whether err asks to halve a batch. One that timed out or was interrupted leaves the window instead.
-func shouldSplit(err error) bool {
-	return isSplit(err) && !interrupted(err) && !errors.Is(err, errPublishTimeout)
-}
-
-// split halves a batch that failed. The halves stay in the window.
-func (d *driver) split(items []*window.Item, err error) {
-	for i, it := range items {
-		if i == 0 || i == len(items)/2 {
-			d.parts++
-		}
-		it.Part = d.parts
-		it.Err = err
-	}
-}
-
-func isSplit(err error) bool {
-	_, ok := errors.AsType[*handling.SplitError](err)
-	return ok
 }
 
 // later returns the delay that a handler has asked for, and reports whether it has.

@@ -24,6 +24,7 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 		d.lose(h)
 	}
 	d.noteQuota(c, errs)
+	d.noteBatch(c, errs[0])
 	w := &h.window
 	early := passedEarly(c.items, errs)
 	for i, it := range c.items {
@@ -40,7 +41,7 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 		}
 	}
 	if shouldSplit(errs[0]) {
-		d.split(c.items, errs[0])
+		d.split(c, errs[0])
 	} else {
 		for _, i := range failed {
 			d.fail(h, c, c.items[i], errs[i])

@@ -27,7 +27,9 @@ func (d *driver) send() {
 	for _, h := range d.holds {
 		waiting := h.window.Waiting
 		for i := 0; i < len(h.window.Queues()); i++ { // an outcome may add a queue
-			d.moveAside(h, h.window.Queues()[i])
+			q := h.window.Queues()[i]
+			d.moveAside(h, q)
+			d.refillBatch(h, q)
 		}
 		h.prune()
 		if h.window.Waiting < waiting {
@@ -174,25 +176,6 @@ func (h *hold) hangingCalls() int {
 	return n
 }
 
-// awaitsBatch reports whether a queue waits for more messages, to fill its handler's batch.
-func (d *driver) awaitsBatch(h *hold, q *window.Queue) bool {
-	rules := q.Flow.Class.Rules
-	it := q.Front()
-	switch {
-	case rules == nil || rules.Batch <= 1:
-		return false
-	case q.Kind != window.Ready, it.Part != 0: // a retry, or half of a failed batch, has waited before
-		return false
-	case h.reader.ready.hasBacklog(), d.cfg.UntilEmpty: // the window has no room for more, or no more will come
-		return false
-	case h.window.Has(rules.Batch, q.Flow):
-		return false
-	default:
-		left := rules.Wait - max(0, it.Row.Age)
-		return !d.reachedOrSetTimer(it.Read.Add(left))
-	}
-}
-
 // take takes the messages for a queue's next call out of their queues.
 func (d *driver) take(h *hold, q *window.Queue) []*window.Item {
 	r := d.relay
@@ -200,7 +183,7 @@ func (d *driver) take(h *hold, q *window.Queue) []*window.Item {
 	most := min(d.cfg.PublishSize, allowed)
 	switch {
 	case q.Flow.Class.IsHandler():
-		return d.takeBatch(&h.window, q, min(q.Flow.Class.Rules.Batch, allowed))
+		return d.takeBatch(h, q, allowed)
 	case q.Flow.Single(): // it is likely to fail or hang, and must not take others with it
 		return q.Take(1)
 	case r.serial != nil && r.serial.OneByOne(q.Topic):

@@ -23,11 +23,17 @@ type Rules struct {
 	RetryMin, RetryMax time.Duration
 	// Registered reports whether the type has a handler. Only the number of such types is bounded.
 	Registered bool
+	// Only reports whether the handler is its consumer's only one.
+	Only bool
+	// Ignored reports whether the type's messages are skipped at once. They may join any batch.
+	Ignored bool
 	// Calls is the most calls at a time.
 	Calls int
 	// Batch is the most messages in a call, and Wait how long a message waits for others to join it.
 	Batch int
 	Wait  time.Duration
+	// Shares reports whether a batch is a shared transaction, which calls the handler once for each message.
+	Shares bool
 	// Enter, if set, waits until a call may begin. The wait does not count toward the timeout.
 	Enter func(context.Context) (leave func(), err error)
 	// Inbox, if set, is where the handler records its messages. The relay then keeps a trail for each lane.
@@ -68,7 +74,11 @@ func HasCall(ctx context.Context) bool { return ctx.Value(callKey{}) != nil }
 
 // A SplitError is the result of every message in a batch that failed. It does not wrap the cause, since
 // the marks of that error belong to one message, and nobody knows which.
-type SplitError struct{ Cause string }
+type SplitError struct {
+	Cause string
+	// Conflict reports whether other transactions made the batch fail.
+	Conflict bool
+}
 
 func (e *SplitError) Error() string { return lastreason.SplitPrefix + ": " + e.Cause }
 

@@ -16,6 +16,7 @@ type Class struct {
 	set                      *Set
 	topic                    string // the topic of its first message
 	destination              *destination
+	batching                 batching
 	fresh, retries           Flow
 	used, accepted, answered time.Time
 
@@ -32,6 +33,23 @@ func (c *Class) calls() int { return c.fresh.calls + c.retries.calls }
 
 // IsHandler reports whether the class's messages go to a consumer's handler.
 func (c *Class) IsHandler() bool { return c.Rules != nil }
+
+// Ignored reports whether a consumer skips the class's messages.
+func (c *Class) Ignored() bool { return c.IsHandler() && c.Rules.Ignored }
+
+// SharesTx reports whether the class's batches are shared transactions.
+func (c *Class) SharesTx() bool { return c.IsHandler() && c.Rules.Shares }
+
+// IsOnlyHandler reports whether the class goes to a consumer's only handler, and the relay has lately served only handlers.
+func (c *Class) IsOnlyHandler() bool { return c.IsHandler() && c.Rules.Only && c.set.published == 0 }
+
+// Free returns how many more calls the class could have.
+func (c *Class) Free() int {
+	if c.IsHandler() && c.Rules.Calls > 0 {
+		return min(c.set.Free(), c.Rules.Calls-c.calls())
+	}
+	return c.set.Free()
+}
 
 // Capped reports whether the class has all the calls that its rules allow.
 func (c *Class) Capped() bool {

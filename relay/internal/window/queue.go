@@ -73,15 +73,26 @@ func (q *Queue) Upcoming(taken []*Item, most int, ok func(*Item) bool) (upcoming
 func (w *Window) Has(n int, f *class.Flow) bool {
 	for _, q := range w.queues {
 		for i := 0; q.Flow == f && i < len(q.items); i++ {
-			for it := q.items[i]; it != nil && it.Flow == f; it = it.next {
-				n--
-				if n <= 0 {
-					return true
-				}
+			n -= q.items[i].run()
+			if n <= 0 {
+				return true
 			}
 		}
 	}
 	return false
+}
+
+// run counts the items of a head's flow at the start of its key. Ignored messages may stand between them.
+func (it *Item) run() int {
+	n := 0
+	for next := it; next != nil; next = next.next {
+		if next.Flow == it.Flow {
+			n++
+		} else if !next.Flow.Class.Ignored() {
+			break
+		}
+	}
+	return n
 }
 
 func (w *Window) push(it *Item) {

@@ -55,7 +55,7 @@ type Item struct {
 	Watched, Unwanted bool
 	// Mark, if set, stores the row's mark unless that was tried before, and returns the result.
 	Mark func() error
-	// Part numbers the half of a failed batch that the item is in, or is 0.
+	// Part numbers the part of a failed batch that the item is in, or is 0.
 	Part int
 	// Throttled counts the tries that the broker has refused for its quota.
 	Throttled int

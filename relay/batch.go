@@ -1,0 +1,151 @@
+package relay
+
+import (
+	"errors"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/relay/internal/window"
+)
+
+// This file forms and splits the batches of a consumer's handlers. A shared transaction is a batch too.
+
+// awaitsBatch reports whether a queue waits for more messages, to fill its handler's batch.
+func (d *driver) awaitsBatch(h *hold, q *window.Queue) bool {
+	c := q.Flow.Class
+	it := q.Front()
+	switch {
+	case !c.IsHandler() || c.Rules.Wait == 0:
+		return false
+	case q.Kind != window.Ready, it.Part != 0: // a retry, or a part of a failed batch, has waited before
+		return false
+	case h.reader.ready.hasBacklog(), d.cfg.UntilEmpty: // the window has no room for more, or no more will come
+		return false
+	case h.window.Has(c.BatchSize(d.now), q.Flow):
+		return false
+	default:
+		left := c.Rules.Wait - max(0, it.Row.Age)
+		return !d.reachedOrSetTimer(it.Read.Add(left))
+	}
+}
+
+// refillAfter is the least time between two reads of a batch that waits.
+const refillAfter = 50 * time.Millisecond
+
+// refillBatch takes a waiting batch out of the window if reads have skipped newer messages of
+// its keys. The next read gets them all. The wait goes on, since it counts from a message's age.
+func (d *driver) refillBatch(h *hold, q *window.Queue) {
+	if !h.reader.skipped || h.reader.running() || q.Len() == 0 || !d.awaitsBatch(h, q) {
+		return
+	}
+	first := q.Front()
+	if first.Row.Age < 0 { // the database's clock has gone back, so the wait would begin anew
+		return
+	}
+	delay := max(refillAfter, min(first.Row.Age/4, time.Second))
+	if !d.reachedOrSetTimer(first.Read.Add(delay)) {
+		return
+	}
+	for q.Len() > 0 && q.Front().Part == 0 {
+		h.window.Finish(q.Pop(), window.Left)
+	}
+	h.reader.keysFreed()
+}
+
+// takeBatch takes the messages for a handler's next call, from all topics. Ignored messages that follow
+// them in their keys go along, and count only toward allowed. A message that has failed before goes alone.
+func (d *driver) takeBatch(h *hold, q *window.Queue, allowed int) []*window.Item {
+	first := q.Front()
+	size := min(d.batchSize(h, q), allowed)
+	fits := func(it *window.Item) bool { return it.Flow == q.Flow && d.mayJoin(it, first) }
+	if size <= 1 || !fits(first) {
+		return q.Take(1)
+	}
+	items := q.TakeWhile(size, fits)
+	for _, other := range h.window.Queues() {
+		items = append(items, other.TakeWhile(size-len(items), fits)...)
+	}
+	room := size - len(items)
+	return window.Follow(items, allowed, func(it *window.Item) bool {
+		if room > 0 && fits(it) {
+			room--
+			return true
+		}
+		return it.Flow.Class.Ignored() && d.mayJoin(it, first)
+	})
+}
+
+// batchSize returns the most messages for a queue's next call. Messages share a transaction only if they would wait otherwise.
+func (d *driver) batchSize(h *hold, q *window.Queue) int {
+	c := q.Flow.Class
+	backlog := h.reader.urgent || h.window.Waiting > c.Free()
+	if q.Flow.Single() || c.Rules.Shares && !backlog {
+		return 1
+	}
+	return c.BatchSize(d.now)
+}
+
+// mayJoin reports whether a message may be in one batch with first, apart from its type.
+func (d *driver) mayJoin(it, first *window.Item) bool {
+	sameRules := it.Kind == first.Kind && it.Gate == first.Gate
+	if !sameRules || it.Part != first.Part || d.expired(it) {
+		return false
+	}
+	return it.Row.Attempts == 0 && lastreason.Parse(it.Row.LastReason) != lastreason.Split
+}
+
+// noteBatch adapts the size of a handler's batches to the result of a call.
+func (d *driver) noteBatch(c *call, err error) {
+	of := c.Flow.Class
+	switch {
+	case !of.IsHandler():
+	case err == nil:
+		of.Handled(d.now, c.Began, c.ownItems())
+	case c.goesSingly(err):
+		of.FallBack(d.now, c.Began)
+	}
+}
+
+// ownItems counts the call's messages, without the ignored ones that go along.
+func (c *call) ownItems() int {
+	n := 0
+	for _, it := range c.items {
+		if it.Flow == c.Flow {
+			n++
+		}
+	}
+	return n
+}
+
+// goesSingly reports whether a batch has failed, and halving it would cost too much. Halves
+// would meet the same locks or timeout, and those of a shared transaction would repeat outside calls.
+func (c *call) goesSingly(err error) bool {
+	split, ok := errors.AsType[*handling.SplitError](err)
+	if !ok || interrupted(err) {
+		return false
+	}
+	return split.Conflict || errors.Is(err, errPublishTimeout) || c.Flow.Class.SharesTx()
+}
+
+// shouldSplit reports whether err asks to split a batch. One that timed out or was interrupted leaves the window instead.
+func shouldSplit(err error) bool {
+	return isSplit(err) && !interrupted(err) && !errors.Is(err, errPublishTimeout)
+}
+
+// split divides a batch that failed into halves, or into single messages. They stay in the window.
+func (d *driver) split(c *call, err error) {
+	singly := c.goesSingly(err)
+	for i, it := range c.items {
+		if singly || i == 0 || i == len(c.items)/2 {
+			d.parts++
+		}
+		it.Part = d.parts
+		it.Err = err
+	}
+}
+
+func isSplit(err error) bool {
+	_, ok := errors.AsType[*handling.SplitError](err)
+	return ok
+}
