@@ -56,7 +56,7 @@ func TestEventRefusesWhatItCannotEncode(t *testing.T) {
 
 func TestDecodeErrorsHideThePayload(t *testing.T) {
 	for payload, want := range map[string]string{
-		``:                    "invalid JSON at byte 0 of 0",
+		``:                    "it is empty",
 		`{"Cents":4711`:       "invalid JSON at byte 13",
 		`{"Cents":4711}`:      `field "Cents", does not fit int8`,
 		`{"Due":"card 4711"}`: "parsing time",

@@ -155,6 +155,10 @@ func (t *trial) receive(r *receive.Receiver) *feed {
 // bareConsumer returns an instance of a consumer whose messages are in the tables of in. It has no handler.
 func (t *trial) bareConsumer(in *outbox.Outbox, cfg consumer.Config) *consumer.Consumer {
 	cfg.Name, cfg.Logger, cfg.Relay = "consumer", silent, quick(t.nextName())
+	if t.shareTx {
+		cfg.Handlers.ShareTx = true
+		cfg.Concurrency = 2 // so that a few messages are a backlog
+	}
 	cfg.Relay.MaxAttempts = math.MaxInt32
 	cfg.Relay.Observer = relay.ObserverFunc(func(e relay.Event) {
 		if err := troubleOf(e); disturbs(t.target.Dialect, err) {

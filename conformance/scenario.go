@@ -19,7 +19,9 @@ type Scenario struct {
 	lanes int
 	// routines creates the routines on each engine that has them. The need [Routines] implies it.
 	routines bool
-	run      func(t *trial)
+	// shareTx lets the handlers of the scenario's consumers share transactions.
+	shareTx bool
+	run     func(t *trial)
 }
 
 // Scenarios returns all scenarios, in the order of a report.
@@ -57,7 +59,9 @@ func Scenarios() []Scenario {
 		revisionsAtOnce,
 		handledOnceInOrder, effectsCommitTogether, failureHoldsOnlyItsKey, earlyRevisionWaits,
 		receiversKeepOrder, storeCut, undecodableIsDead, backlogIsLimited, batchIsSplit, earlyCommitIsDead,
-		pauseStopsItsScope, pauseOutlastsKills, pauseEndsByItself, pauseOfEverything, pauseOfAType, olderRelayIsNamed,
+		batchDeadlockFallsBack, sharedTxIsAtomic,
+		shared(handledOnceInOrder), shared(failureHoldsOnlyItsKey), shared(earlyRevisionWaits),
+		pauseStopsItsScope, pauseOutlastsKills, pauseEndsByItself, pauseOfEverything, pauseOfAType, shared(pauseOfAType), olderRelayIsNamed,
 		paceHolds, paceSlowsNothingElse, paceChanges,
 		cancelCommitsWithCaller, openCancel, cancelRaces,
 		expiredInEveryState, expiryRaces, longestAge, consumerHonorsDeadline, discardByAge,

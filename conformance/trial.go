@@ -43,6 +43,7 @@ type trial struct {
 	tables dialect.Tables
 	// withRoutines is set if the scenario calls the routines.
 	withRoutines bool
+	shareTx      bool
 
 	// advanced counts progress. controlTable receives the control writes, which show that the server
 	// works; see watch.go.
@@ -168,6 +169,7 @@ func (t *trial) setUp(s *Scenario) {
 	t.tables = tables
 	t.use(db)
 	t.migrate(t.box)
+	t.shareTx = s.shareTx
 	t.withRoutines = s.routines || slices.Contains(s.Needs, Routines)
 	if t.withRoutines {
 		t.installRoutines()

@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/publish/router"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -217,4 +218,50 @@ func TestBatchOverSeveralRoutes(t *testing.T) {
 	if slices.Max(*sizes) < 2 {
 		t.Errorf("the batches had the sizes %v, want one above 1", *sizes)
 	}
+}
+
+func TestIgnoredMessagesEndNoBatch(t *testing.T) {
+	for name, cfg := range map[string]consumer.Config{"ignored": {}, "revisions": {Revisions: true}, "unknown": {SkipUnknown: true}} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newFixture(t, cfg)
+			if !cfg.SkipUnknown {
+				f.Ignore("viewed")
+			}
+			sizes := f.batches(consumer.Settings{BatchSize: 4, BatchWait: 1000 * time.Hour}, noFault)
+			outcomes := make(map[string]int)
+			f.Use(func(ctx context.Context, m relay.Message, next func(context.Context) (consumer.Outcome, error)) (consumer.Outcome, error) {
+				outcome, err := next(ctx)
+				outcomes[fmt.Sprint(m.Type, " ", outcome)]++
+				return outcome, err
+			})
+			messages := typed(exported.Type, steps("k", 1, 2, 3, 4, 5, 6, 7, 8))
+			for i := 0; i < len(messages); i += 2 {
+				messages[i].Type = "viewed"
+			}
+			f.receive(messages...)
+			stop := f.run()
+			await.True(t, "the batch", func() bool { return f.effects("k") == "2 4 6 8" })
+			stop()
+			if got, want := fmt.Sprint(*sizes, outcomes), "[4] map[exported handled:4 viewed skipped:4]"; got != want {
+				t.Errorf("got the sizes and outcomes %s, want %s", got, want)
+			}
+		})
+	}
+}
+
+func TestOneKeyFillsAWaitingBatch(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, consumer.Config{})
+		sizes := f.batches(consumer.Settings{BatchSize: 3, BatchWait: 1000 * time.Hour}, noFault)
+		stop := f.run()
+		for _, m := range typed(exported.Type, steps("k", 1, 2, 3)) {
+			f.receive(m)
+			time.Sleep(2 * time.Second)
+		}
+		stop()
+		f.want("k", "1 2 3")
+		if !slices.Equal(*sizes, []int{3}) {
+			t.Errorf("the batches had the sizes %v, want one of 3", *sizes)
+		}
+	})
 }

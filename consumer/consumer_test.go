@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -291,4 +292,36 @@ func TestHandlePanicsOnMistakes(t *testing.T) {
 	check(stepped.Type, "has a handler already")
 	f.deliver("", steps("k", 1)...)
 	check("late", "after the consumer had started")
+}
+
+// An older release stored received messages without a header that says so.
+func TestIgnoredMessageSurvivesAPurge(t *testing.T) {
+	f := newFixture(t, consumer.Config{Source: struct{ receive.Source }{}})
+	f.Ignore("viewed")
+	messages := typed("viewed", steps("k", 1, 2))
+	f.receive(messages[0])
+	_, err := f.Outbox().DB().ExecContext(t.Context(), "DELETE FROM outbox_inbox")
+	f.must(err)
+	f.deliver("")
+	old := relay.Message{Message: messages[1], CreatedAt: time.Now().Add(-8 * 24 * time.Hour)}
+	f.must(errors.Join(f.Publish(t.Context(), []relay.Message{old})...))
+}
+
+func TestFollowUpErrorNamesItsOwnOutbox(t *testing.T) {
+	in := outboxtest.New(t, outbox.Config{Prefix: "billing"})
+	for prefix, want := range map[string]string{"": "`outbox migrate`", "events": "`outbox migrate --prefix events`"} {
+		f := &fixture{t: t}
+		out, err := outbox.New(in.DB(), in.Dialect(), outbox.Config{Prefix: prefix})
+		f.must(err)
+		c, err := consumer.New(in, consumer.Config{Name: "billing"})
+		f.must(err)
+		consumer.Handle(c, stepped, func(ctx context.Context, tx *sql.Tx, n int64) error {
+			_, err := stepped.Enqueue(ctx, out, tx, "k", n)
+			return err
+		})
+		errs := c.Publish(t.Context(), []relay.Message{{Message: steps("k", 1)[0]}})
+		if !strings.Contains(fmt.Sprint(errs), want) {
+			t.Errorf("got %v, want the advice %s", errs, want)
+		}
+	}
 }

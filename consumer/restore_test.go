@@ -207,8 +207,8 @@ func TestRestoresAtRandom(t *testing.T) {
 			t.Log("seed", seed)
 			random := rand.New(rand.NewPCG(seed, 0))
 			f := newFixture(t, consumer.Config{})
-			f.runFlaky(revisions)
-			f.runFlaky(revisions)
+			f.runFlaky(revisions, consumer.Settings{})
+			f.runFlaky(revisions, consumer.Settings{ShareTx: true})
 			var log []outbox.Message
 			last := make(map[string]int64)
 			want := make(map[string][]string)
@@ -248,7 +248,7 @@ func TestRestoresAtRandom(t *testing.T) {
 }
 
 // runFlaky runs another instance until the test ends. It fails the first attempt at one message in ten.
-func (f *fixture) runFlaky(revisions bool) {
+func (f *fixture) runFlaky(revisions bool, plain consumer.Settings) {
 	c, err := consumer.New(f.Outbox(), consumer.Config{
 		Name: f.Name(), Revisions: revisions, Logger: slog.New(slog.DiscardHandler),
 		Handlers: consumer.Settings{RetryMax: 5 * time.Millisecond, MaxAttempts: math.MaxInt32, BatchWait: time.Millisecond},
@@ -268,6 +268,7 @@ func (f *fixture) runFlaky(revisions bool) {
 	}
 	consumer.Handle(c, stepped, func(ctx context.Context, tx *sql.Tx, _ int64) error { return apply(ctx, tx) })
 	consumer.HandleBatch(c, outbox.Event[int64]{Type: "batched"}, func(ctx context.Context, tx *sql.Tx, _ []int64) error { return apply(ctx, tx) })
+	c.Configure(stepped.Type, plain)
 	c.Ignore("ignored")
 	done := make(chan error)
 	go func() { done <- c.Run(f.t.Context()) }()

@@ -212,7 +212,7 @@ func (r *rewind) consume(instance int, broker, dsn string) {
 	r.must(err)
 	c, err := consumer.Open(r.t.Context(), r.open(dsn), r.engine.dialect(), consumer.Config{
 		Name: "bank_" + r.topic, Source: source, Concurrency: 8,
-		Handlers: consumer.Settings{RetryMax: 100 * time.Millisecond, MaxAttempts: math.MaxInt32},
+		Handlers: consumer.Settings{RetryMax: 100 * time.Millisecond, MaxAttempts: math.MaxInt32, ShareTx: instance == 1},
 		Logger:   slog.New(slog.NewTextHandler(r.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})).With("instance", instance),
 	})
 	r.must(err)

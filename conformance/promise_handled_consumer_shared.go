@@ -1,0 +1,112 @@
+package conformance
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// shared returns a scenario whose consumers have Settings.ShareTx.
+func shared(s Scenario) Scenario {
+	s.Name += "WithSharedTx"
+	s.Promise = "if handlers may share transactions: " + s.Promise
+	s.shareTx = true
+	return s
+}
+
+// asBatch passes messages to a consumer as its relay passes a batch.
+func (t *trial) asBatch(c *consumer.Consumer, messages []relay.Message) error {
+	ctx := handling.WithCall(t.ctx, handling.Call{Batch: true})
+	return errors.Join(c.Publish(ctx, messages)...)
+}
+
+var sharedTxIsAtomic = Scenario{
+	Name:    "Consumer/SharedTxIsAtomic",
+	Promise: "messages that share a transaction take effect together or not at all, a failure blames none of them, and a duplicate among them is dropped",
+	shareTx: true,
+	run: func(t *trial) {
+		all := t.incoming(t.spread(6, inTurn(2))...)
+		cured := false
+		transactions := make(map[*sql.Tx]bool)
+		c := t.newConsumer(t.box, consumer.Config{}, func(_ context.Context, tx *sql.Tx, m *relay.Message) error {
+			transactions[tx] = true
+			if m.ID == all[4].ID && !cured {
+				return consumer.Permanent(errHandler)
+			}
+			return nil
+		})
+		t.must(t.asBatch(c, all[:2]), "handle two messages")
+		if err := t.asBatch(c, all); err == nil || relay.IsPermanent(err) {
+			t.fail("a transaction with a bad message has the result %v, want an error that makes no message dead", err)
+		}
+		t.expect("effects after the failure", t.effects(), 2)
+		cured = true
+		t.must(t.asBatch(c, all), "handle all messages")
+		t.expect("transactions", len(transactions), 3)
+		t.start()
+		t.finishWithoutDuplicates()
+	},
+}
+
+var batchDeadlockFallsBack = Scenario{
+	Name:    "Consumer/BatchDeadlockFallsBack",
+	Promise: "batches that deadlock give way to single messages, which spend no attempt, and take effect once and in order",
+	lanes:   1,
+	run: func(t *trial) {
+		if t.target.Dialect.Capabilities().SingleWriter {
+			t.note("the engine runs one batch at a time, so none can deadlock")
+		}
+		in := t.second()
+		c := t.bareConsumer(in, consumer.Config{Handlers: consumer.Settings{BatchSize: 4, Timeout: t.target.Timeout}})
+		var batches, singles atomic.Int64
+		locked := [2]chan struct{}{make(chan struct{}), make(chan struct{})}
+		consumer.HandleBatch(c, numbered, func(ctx context.Context, tx *sql.Tx, values []int64) error {
+			if len(values) == 1 {
+				singles.Add(1)
+			} else if err := t.crossLocks(ctx, tx, batches.Add(1)-1, locked); err != nil {
+				return err
+			}
+			for _, m := range consumer.Messages(ctx) {
+				t.expect("the attempt of a message", m.Attempt, 1)
+				if err := t.takeEffect(ctx, tx, &m); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		all := t.incoming(t.spread(16, inTurn(8))...)
+		t.onCleanup(func() { _ = c.Receiver().Close() })
+		t.must(errors.Join(c.Receiver().Publish(t.ctx, all)...), "store the messages")
+		t.start()
+		t.background("a consumer", c.Run)
+		t.awaitWaiting(in, 0, 0, 0)
+		if n := singles.Load(); n < 4 && !t.target.Dialect.Capabilities().SingleWriter {
+			t.error("%d messages were handled alone, want at least the 4 of the deadlock's victim", n)
+		}
+		t.finishWithoutDuplicates()
+	},
+}
+
+// crossLocks makes the transactions 0 and 1 deadlock. Each locks a row, waits for the other, and asks for the other's row.
+func (t *trial) crossLocks(ctx context.Context, tx *sql.Tx, n int64, locked [2]chan struct{}) error {
+	if n > 1 || t.target.Dialect.Capabilities().SingleWriter {
+		return nil
+	}
+	_, err := t.store().Record(ctx, tx, "row", fmt.Sprint(n))
+	close(locked[n])
+	if err != nil {
+		return err
+	}
+	select {
+	case <-locked[1-n]:
+	case <-ctx.Done():
+	}
+	_, err = t.store().Record(ctx, tx, "row", fmt.Sprint(1-n))
+	return err
+}

@@ -1,0 +1,140 @@
+package consumer_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// inBubble runs a subtest in virtual time.
+func inBubble(t *testing.T, name string, test func(*testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { bubble.Test(t, test) })
+}
+
+// singles is like batches for a handler of single messages. It returns the number of calls in each transaction.
+func (f *fixture) singles(s consumer.Settings, fault func(context.Context, relay.Message) error) *[]int {
+	var sizes []int
+	var last *sql.Tx
+	consumer.Handle(f.Consumer, exported, func(ctx context.Context, tx *sql.Tx, n int64) error {
+		if tx != last {
+			last = tx
+			sizes = append(sizes, 0)
+		}
+		sizes[len(sizes)-1]++
+		m := consumer.Message(ctx)
+		if _, err := tx.ExecContext(ctx, "INSERT INTO effects VALUES (?, ?)", m.Key, n); err != nil {
+			return err
+		}
+		return fault(ctx, m)
+	})
+	f.Configure(exported.Type, s)
+	return &sizes
+}
+
+func takes(d time.Duration) func(context.Context, relay.Message) error {
+	return func(context.Context, relay.Message) error {
+		time.Sleep(d)
+		return nil
+	}
+}
+
+func TestWhichMessagesShareATransaction(t *testing.T) {
+	on := consumer.Settings{ShareTx: true}
+	for name, c := range map[string]struct {
+		all, own consumer.Settings
+		each     time.Duration
+		want     string
+	}{
+		"default":     {want: "[1 1 1 1 1 1]"},
+		"one type":    {own: on, want: "[1 5]"},
+		"all types":   {all: on, own: consumer.Settings{BatchSize: 3}, want: "[1 3 2]"},
+		"all but one": {all: on, own: consumer.Settings{BatchSize: 1}, want: "[1 1 1 1 1 1]"},
+		"no wait":     {all: consumer.Settings{BatchWait: 1000 * time.Hour}, own: on, want: "[1 5]"},
+		"slow":        {own: on, each: 150 * time.Millisecond, want: "[1 1 1 1 1 1]"},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newFixture(t, consumer.Config{Handlers: c.all})
+			sizes := f.singles(c.own, takes(c.each))
+			f.receive(typed(exported.Type, steps("k", 1, 2, 3, 4, 5, 6))...)
+			stop := f.run()
+			await.True(t, "all steps", func() bool { return f.effects("k") == "1 2 3 4 5 6" })
+			stop()
+			if got := fmt.Sprint(*sizes); got != c.want {
+				t.Errorf("the transactions had %s messages, want %s", got, c.want)
+			}
+		})
+	}
+}
+
+func TestSharingHandlersGetTheirOwnContext(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		type key struct{}
+		f := newFixture(t, consumer.Config{})
+		f.Use(func(ctx context.Context, m relay.Message, next func(context.Context) (consumer.Outcome, error)) (consumer.Outcome, error) {
+			return next(context.WithValue(ctx, key{}, m.Revision))
+		})
+		var seen []any
+		sizes := f.singles(consumer.Settings{ShareTx: true}, func(ctx context.Context, _ relay.Message) error {
+			seen = append(seen, ctx.Value(key{}))
+			return nil
+		})
+		f.deliver("", typed(exported.Type, steps("k", 1, 2, 3, 4))...)
+		if got := fmt.Sprint(*sizes, seen); got != "[1 3] [1 2 3 4]" {
+			t.Errorf("got the sizes and values %s, want [1 3] [1 2 3 4]", got)
+		}
+	})
+}
+
+func TestFailureInASharedTransactionSparesTheOthers(t *testing.T) {
+	bug := errors.New("a bug")
+	for name, fault := range map[string]func(context.Context) error{
+		"error":       func(context.Context) error { return bug },
+		"permanent":   func(context.Context) error { return consumer.Permanent(bug) },
+		"unavailable": func(context.Context) error { return consumer.Unavailable(bug) },
+		"later":       func(context.Context) error { return consumer.RetryLater(bug, time.Hour) },
+		"panic":       func(context.Context) error { panic(bug) },
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newFixture(t, consumer.Config{})
+			keys := f.keysOfOneLane(12)
+			good, bad := keys[:11], keys[11]
+			runs := make(map[string]int)
+			f.singles(consumer.Settings{ShareTx: true}, func(ctx context.Context, m relay.Message) error {
+				if m.Key == bad {
+					return fault(ctx)
+				}
+				runs[m.Key]++
+				return nil
+			})
+			f.Observe(relay.ObserverFunc(func(e relay.Event) {
+				if failed, ok := e.(relay.Failed); ok && failed.Key != bad {
+					t.Errorf("a good message has failed: %v", failed.Err)
+				}
+			}))
+			for _, key := range keys {
+				f.receive(typed(exported.Type, steps(key, 1))...)
+			}
+			stop := f.run()
+			await.True(t, "the good messages", func() bool {
+				return !slices.ContainsFunc(good, func(key string) bool { return f.effects(key) != "1" })
+			})
+			stop()
+			f.want(bad, "")
+			for _, key := range good[1:] { // the first goes alone
+				if runs[key] != 2 {
+					t.Errorf("the handler ran %d times for key %s, want once shared and once alone", runs[key], key)
+				}
+			}
+		})
+	}
+}
