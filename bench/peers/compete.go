@@ -62,6 +62,9 @@ func compete[T, O any](ctx context.Context, s *session, m measure[T], field []co
 		if m.name == "steady" {
 			title = fmt.Sprintf("steady, %d/s", w.rate)
 		}
+		if w.scene.name != "" {
+			title += ", " + w.scene.name
+		}
 		text := table(title, m.columns, results)
 		if m.ratios > 0 {
 			text = costTable(title, m.columns, m.ratios, cmp.Or(m.base, field[0].name), results)
@@ -75,11 +78,19 @@ func compete[T, O any](ctx context.Context, s *session, m measure[T], field []co
 
 // workloads returns the workloads with which a measure runs.
 func (s *session) workloads(measure string) (all []workload) {
-	if measure != "steady" {
-		return []workload{s.workload}
-	}
-	for _, rate := range s.rates {
-		all = append(all, workload{tuning: tuning{trial.SteadyBatch, trial.SteadyPause}, rate: rate, duration: s.duration})
+	switch {
+	case len(s.scenes) > 0:
+		for _, scene := range s.scenes {
+			w := s.workload
+			w.scene = scene
+			all = append(all, w)
+		}
+	case measure == "steady":
+		for _, rate := range s.rates {
+			all = append(all, workload{tuning: tuning{trial.SteadyBatch, trial.SteadyPause}, rate: rate, duration: s.duration})
+		}
+	default:
+		all = append(all, s.workload)
 	}
 	return all
 }

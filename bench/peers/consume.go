@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"runtime/pprof"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -29,7 +31,7 @@ type consumerTrial struct {
 type consumeFunc func(ctx context.Context, t *consumerTrial, b *trial.Broker) error
 
 var consumers = []contender[consumeFunc]{
-	{name: "ours", open: consumeOurs},
+	{name: "ours", open: consumeOurs(handle)},
 	{name: "loop", open: consumeLoop(1)},
 	{name: "watermill", open: consumeWatermill(1)},
 	{name: "loop-partitions", open: consumeLoop(partitions)},
@@ -37,17 +39,34 @@ var consumers = []contender[consumeFunc]{
 	{name: "loop-workers", open: consumeWorkers},
 }
 
+// variants are the further setups of our consumer, by engine.
+var variants = map[*engine][]contender[consumeFunc]{}
+
+// A scene is what -workloads chooses: the handlers' work, and the way to the database.
+type scene struct {
+	name       string
+	sharedRows bool // each message also updates one of the products
+	distant    bool // the consumer reaches the database through the delaying proxy
+}
+
+func (s scene) String() string { return s.name }
+
+var scenes = []scene{{name: "own-rows"}, {name: "shared-rows", sharedRows: true}, {name: "distant", distant: true}}
+
 var consumerMeasures = []measure[*consumerTrial]{
-	{name: "drain", run: (*consumerTrial).drain, columns: []string{"messages/s", "inbox, bytes"}},
+	{
+		name: "drain", run: (*consumerTrial).drain, ratios: 4, base: "loop-workers",
+		columns: []string{"messages/s", "CPU, µs", "consumer, µs", "database, µs", "first commit, ms", "round trip, ms", "inbox, bytes"},
+	},
 	{name: "latency", run: (*consumerTrial).latency, columns: []string{"median, ms", "p99, ms", "sent/s"}},
 	{name: "memory", run: (*consumerTrial).memory, columns: []string{"peak, MB", "live heap, MB", "handled"}},
 }
 
 // runConsumers prints a table for each of the consumers' measures that the session names.
 func runConsumers(ctx context.Context, s *session, natsURL string) error {
-	field, err := choose(consumers, s.only)
+	field, err := choose(slices.Concat(consumers[:1], variants[s.engine], consumers[1:]), s.only)
 	if err != nil {
-		return fmt.Errorf("consumers: %w", err)
+		return fmt.Errorf("consumers on this engine: %w", err)
 	}
 	chosen, err := choose(consumerMeasures, cmp.Or(s.which, "drain,latency"))
 	if err != nil {
@@ -72,8 +91,13 @@ type natsServer string
 
 func (url natsServer) try(ctx context.Context, db *database, w workload, m measure[*consumerTrial], consume consumeFunc) (_ []float64, err error) {
 	t := &consumerTrial{workload: w, db: db, consume: consume}
-	if t.effects, err = createEffects(ctx, t.db, w.fail); err != nil {
+	if t.effects, err = createEffects(ctx, t.db, w); err != nil {
 		return nil, err
+	}
+	if w.scene.distant {
+		if err := db.moveAway(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if t.stream, err = createStream(ctx, string(url)); err != nil {
 		return nil, err
@@ -112,17 +136,29 @@ func (t *consumerTrial) drain(ctx context.Context) ([]float64, error) {
 	if err := source.Fill(ctx, t.messages, 1, t.stream.publish); err != nil {
 		return nil, err
 	}
+	trip, err := t.db.roundTrip(ctx)
+	if err != nil {
+		return nil, err
+	}
+	runtime.GC()
 	var took time.Duration
-	b, began := trial.NewBroker(t.messages), time.Now()
-	err := t.during(ctx, b, func(ctx context.Context) error {
-		defer func() { took = time.Since(began) }()
-		return b.Await(ctx, b.Len())
+	var own, server float64
+	b := trial.NewBroker(t.messages)
+	meter := startCPUMeter(ctx, t.db)
+	began := time.Now()
+	err = t.during(ctx, b, func(ctx context.Context) error {
+		err := b.Await(ctx, b.Len())
+		took = time.Since(began)
+		own, server = meter.microseconds()
+		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	size, err := t.effects.inboxBytes(ctx)
-	return []float64{trial.PerSecond(t.messages, took), size / float64(t.messages)}, err
+	n := float64(t.messages)
+	first := (took - b.Span()).Seconds() * 1e3
+	return []float64{trial.PerSecond(t.messages, took), (own + server) / n, own / n, server / n, first, trip, size / n}, err
 }
 
 // latency publishes at a steady rate, and times each message from the start of its publish to its commit.

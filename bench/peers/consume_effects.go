@@ -5,34 +5,60 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"math"
+	"math/rand/v2"
+	"strings"
 	"sync"
 )
 
-// effects is the table that every consumer's handler writes to.
+// effects holds the tables that every consumer's handler writes to.
 type effects struct {
-	db     *sql.DB
-	every  int      // if above 0, one message in this many fails at its first attempt
-	failed sync.Map // the numbers of the messages that have failed
+	*statements
+	db         *sql.DB
+	sharedRows bool
+	every      int      // if above 0, one message in this many fails at its first attempt
+	failed     sync.Map // the numbers of the messages that have failed
 }
 
-const insertEffect = `INSERT INTO effects (k, n) VALUES ($1, $2)`
+// products is the number of shared rows.
+const products = 200
 
-func createEffects(ctx context.Context, d *database, failEvery int) (*effects, error) {
-	db, err := d.pool("")
-	if err != nil {
-		return nil, err
-	}
-	for _, statement := range []string{
-		`CREATE TABLE effects (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, k integer NOT NULL, n integer NOT NULL)`,
-		`CREATE TABLE handled (id uuid PRIMARY KEY, at timestamptz NOT NULL DEFAULT now())`, // the peers' inbox
-		`CREATE TABLE checkpoint AS SELECT 0::bigint AS seq`,                                // for consumeWorkers
-		`CHECKPOINT`,
-	} {
-		if _, err := db.ExecContext(ctx, statement); err != nil {
+// product returns the shared row that e updates. It is independent of the key, so any two handlers may meet there.
+func (e event) product() uint64 {
+	return rand.NewPCG(0, uint64(e.N)).Uint64() % products //nolint:gosec // any seed will do
+}
+
+func createEffects(ctx context.Context, d *database, w workload) (*effects, error) {
+	f := &effects{statements: consumerSQL[d.engine], db: d.own, sharedRows: w.scene.sharedRows, every: w.fail}
+	for _, statement := range f.create {
+		if _, err := f.db.ExecContext(ctx, statement); err != nil {
 			return nil, err
 		}
 	}
-	return &effects{db: db, every: failEvery}, nil
+	var rows []string
+	for id := range products {
+		rows = append(rows, fmt.Sprintf("(%d)", id))
+	}
+	_, err := f.db.ExecContext(ctx, `INSERT INTO products (id) VALUES `+strings.Join(rows, ", "))
+	return f, err
+}
+
+// apply is a handler's work for one message, with any driver's exec.
+func apply[Result any](ctx context.Context, f *effects, exec func(context.Context, string, ...any) (Result, error), e event) error {
+	if _, err := exec(ctx, f.insertEffect, e.K, e.N); err != nil {
+		return err
+	}
+	return finish(ctx, f, exec, e)
+}
+
+// finish is the part of [apply] after the insert.
+func finish[Result any](ctx context.Context, f *effects, exec func(context.Context, string, ...any) (Result, error), e event) error {
+	if f.sharedRows {
+		if _, err := exec(ctx, f.updateProduct, e.product()); err != nil {
+			return err
+		}
+	}
+	return f.fault(e)
 }
 
 var errOnPurpose = errors.New("the handler fails on purpose")
@@ -49,20 +75,30 @@ func (f *effects) fault(e event) error {
 
 // inboxBytes returns the size of the consumer's inbox with its indexes, without the space of deleted rows.
 func (f *effects) inboxBytes(ctx context.Context) (size float64, err error) {
-	if _, err := f.db.ExecContext(ctx, `VACUUM FULL handled, ours_inbox`); err != nil {
+	if f.inboxSize == "" {
+		return math.NaN(), nil
+	}
+	if _, err := f.db.ExecContext(ctx, f.compactInbox); err != nil {
 		return 0, err
 	}
-	err = f.db.QueryRowContext(ctx, `SELECT greatest(pg_total_relation_size('handled'), pg_total_relation_size('ours_inbox'))`).Scan(&size)
+	err = f.db.QueryRowContext(ctx, f.inboxSize).Scan(&size)
 	return size, err
 }
 
 // check returns an error unless messages 0 to n-1 took effect, none twice, and each key's in order.
 func (f *effects) check(ctx context.Context, n int) error {
-	var missing, repeated, overtaken int
-	err := f.db.QueryRowContext(ctx, `SELECT $1 - count(DISTINCT n) FILTER (WHERE n < $1::bigint), count(*) - count(DISTINCT n), count(*) FILTER (WHERE n < previous)
-		FROM (SELECT n, lag(n) OVER (PARTITION BY k ORDER BY id) AS previous FROM effects) AS e`, n).Scan(&missing, &repeated, &overtaken)
-	if err == nil && missing+repeated+overtaken > 0 {
-		err = fmt.Errorf("%d effects are missing, %d repeated and %d out of order", missing, repeated, overtaken)
+	var missing, repeated, overtaken, inserts, updates int
+	query := fmt.Sprintf(`SELECT %[1]d - count(DISTINCT CASE WHEN n < %[1]d THEN n END), count(*) - count(DISTINCT n),
+			count(CASE WHEN n < earlier THEN 1 END), count(*), (SELECT sum(sold) FROM products)
+		FROM (SELECT n, lag(n) OVER (PARTITION BY k ORDER BY id) AS earlier FROM effects) AS e`, n)
+	err := f.db.QueryRowContext(ctx, query).Scan(&missing, &repeated, &overtaken, &inserts, &updates)
+	switch {
+	case err != nil:
+		return err
+	case missing+repeated+overtaken > 0:
+		return fmt.Errorf("%d effects are missing, %d repeated and %d out of order", missing, repeated, overtaken)
+	case f.sharedRows && updates != inserts:
+		return fmt.Errorf("the shared rows have %d updates for %d messages", updates, inserts)
 	}
-	return err
+	return nil
 }

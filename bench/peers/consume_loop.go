@@ -7,8 +7,7 @@ import (
 	"hash/crc32"
 	"strconv"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
+	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
@@ -19,34 +18,48 @@ import (
 const idHeader, keyHeader = "ce-id", "ce-subject"
 
 // applyOnce is the peers' handler. It records the id and writes the effect in one transaction.
-func (t *consumerTrial) applyOnce(ctx context.Context, pool *pgxpool.Pool, b *trial.Broker, id string, payload []byte) error {
+func (t *consumerTrial) applyOnce(ctx context.Context, pool wsql.Beginner, b *trial.Broker, id string, payload []byte) error {
 	var e event
 	if err := json.Unmarshal(payload, &e); err != nil {
 		return err
 	}
-	fresh := false
-	err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-		tag, err := tx.Exec(ctx, `INSERT INTO handled (id) VALUES ($1) ON CONFLICT DO NOTHING`, id)
-		if fresh = tag.RowsAffected() == 1; err != nil || !fresh {
+	var recorded int64
+	err := inPlainTx(ctx, pool, func(tx wsql.Tx) error {
+		result, err := tx.ExecContext(ctx, t.effects.recordID, id)
+		if err != nil {
 			return err
 		}
-		if _, err := tx.Exec(ctx, insertEffect, e.K, e.N); err != nil {
+		recorded, err = result.RowsAffected()
+		if err != nil || recorded == 0 {
 			return err
 		}
-		return t.effects.fault(e)
+		return apply(ctx, t.effects, tx.ExecContext, e)
 	})
-	if err == nil && fresh {
+	if err == nil && recorded > 0 {
 		b.Record(e.K, e.N)
 		b.Mark(1)
 	}
 	return err
 }
 
+// inPlainTx runs f in a transaction with the server's defaults.
+func inPlainTx(ctx context.Context, pool wsql.Beginner, f func(wsql.Tx) error) error {
+	tx, err := pool.BeginTx(ctx, nil) // Watermill's adapter for pgx takes empty options to mean SERIALIZABLE
+	if err != nil {
+		return err
+	}
+	if err := f(tx); err != nil {
+		_ = tx.Rollback() // the first error counts
+		return err
+	}
+	return tx.Commit()
+}
+
 // consumeLoop returns a hand-written consumer with n durables. Each has at most one unacknowledged message,
 // or a newer one could pass a redelivery.
 func consumeLoop(n int) consumeFunc {
 	return func(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
-		pool, err := t.db.pgxPool(ctx)
+		pool, err := t.db.fastPool(ctx, "")
 		if err != nil {
 			return err
 		}
@@ -93,12 +106,12 @@ func eachMessage(ctx context.Context, c jetstream.Consumer, f func(jetstream.Msg
 // checkpoint, without acknowledgements, and has a worker for each group of keys. A worker retries a failing
 // message until it succeeds.
 func consumeWorkers(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
-	pool, err := t.db.pgxPool(ctx)
+	pool, err := t.db.fastPool(ctx, "")
 	if err != nil {
 		return err
 	}
 	var seq uint64
-	if err := pool.QueryRow(ctx, `SELECT seq FROM checkpoint`).Scan(&seq); err != nil {
+	if err := t.db.own.QueryRowContext(ctx, `SELECT seq FROM checkpoint`).Scan(&seq); err != nil {
 		return err
 	}
 	c, err := t.stream.js.OrderedConsumer(ctx, t.stream.name, jetstream.OrderedConsumerConfig{
@@ -138,7 +151,7 @@ func consumeWorkers(ctx context.Context, t *consumerTrial, b *trial.Broker) erro
 			}
 			meta, err := j.Metadata()
 			if err == nil && meta.Sequence.Stream%window == 0 {
-				_, err = pool.Exec(ctx, `UPDATE checkpoint SET seq = $1`, meta.Sequence.Stream)
+				_, err = pool.ExecContext(ctx, t.effects.saveCheckpoint, meta.Sequence.Stream)
 			}
 			return err
 		})

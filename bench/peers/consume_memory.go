@@ -40,7 +40,7 @@ func (url natsServer) tryBacklog(ctx context.Context, db *database, w workload, 
 		}
 		return run(t, ctx)
 	}
-	return url.try(ctx, db, w, m, consumeOurs)
+	return url.try(ctx, db, w, m, consumeOurs(handle))
 }
 
 // store commits messages to our consumer's outbox.

@@ -2,43 +2,72 @@ package main
 
 import (
 	"context"
-	"slices"
+	"database/sql"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
-	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 	"github.com/outbox-suite/outbox/postgres"
 )
 
 // bench/compare leaves this file out when it builds an older commit, which may lack these handlers.
 func init() {
-	consumers = slices.Insert(consumers, 1, contender[consumeFunc]{name: "ours-pgx", open: consumeOursNative}, contender[consumeFunc]{name: "ours-batch", open: consumeOursBatch})
+	variants[postgresEngine] = []contender[consumeFunc]{
+		{name: "ours-pgx", open: consumeOurs(handlePgx)},
+		{name: "ours-shared", open: consumeOurs(handle, shareTx)},
+		{name: "ours-pgx-shared", open: consumeOurs(handlePgx, shareTx)},
+		{name: "ours-batch", open: consumeOurs(handlePgxBatch)},
+	}
+	variants[mysqlEngine] = []contender[consumeFunc]{
+		{name: "ours-shared", open: consumeOurs(handle, shareTx)},
+		{name: "ours-batch", open: consumeOurs(handleMySQLBatch)},
+	}
 }
 
-// consumeOursNative is consumeOurs with pgx's own transaction, as the other consumers have.
-func consumeOursNative(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
-	consumer.HandleWith(t.ours, postgres.Begin, outbox.Event[event]{Type: "x"}, func(ctx context.Context, tx pgx.Tx, e event) error {
-		if _, err := tx.Exec(ctx, insertEffect, e.K, e.N); err != nil {
-			return err
-		}
-		return t.effects.fault(e)
+func shareTx(t *consumerTrial) {
+	t.ours.Configure(consumed.Type, consumer.Settings{ShareTx: true})
+}
+
+// handlePgx is [handle] with pgx's own transaction, as the other consumers have.
+func handlePgx(t *consumerTrial) {
+	consumer.HandleWith(t.ours, postgres.Begin, consumed, func(ctx context.Context, tx pgx.Tx, e event) error {
+		return apply(ctx, t.effects, tx.Exec, e)
 	})
-	return runOurs(ctx, t.ours, b)
 }
 
-// consumeOursBatch runs the same statement for each message, and sends those of a batch together.
-func consumeOursBatch(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
-	consumer.HandleBatchWith(t.ours, postgres.Begin, outbox.Event[event]{Type: "x"}, func(ctx context.Context, tx pgx.Tx, events []event) error {
+// handlePgxBatch adds a handler that runs the same statements for each message, and sends those of a batch together.
+func handlePgxBatch(t *consumerTrial) {
+	consumer.HandleBatchWith(t.ours, postgres.Begin, consumed, func(ctx context.Context, tx pgx.Tx, events []event) error {
 		var batch pgx.Batch
+		queue := func(_ context.Context, query string, args ...any) (*pgx.QueuedQuery, error) {
+			return batch.Queue(query, args...), nil
+		}
 		for _, e := range events {
-			if err := t.effects.fault(e); err != nil {
+			if err := apply(ctx, t.effects, queue, e); err != nil {
 				return err
 			}
-			batch.Queue(insertEffect, e.K, e.N)
 		}
 		return tx.SendBatch(ctx, &batch).Close()
 	})
-	return runOurs(ctx, t.ours, b)
+}
+
+// handleMySQLBatch adds a handler that inserts a batch's rows in one statement, since the driver has no pipeline.
+func handleMySQLBatch(t *consumerTrial) {
+	consumer.HandleBatch(t.ours, consumed, func(ctx context.Context, tx *sql.Tx, events []event) error {
+		var args []any
+		for _, e := range events {
+			args = append(args, e.K, e.N)
+		}
+		insert := t.effects.insertEffect + strings.Repeat(", (?, ?)", len(events)-1)
+		if _, err := tx.ExecContext(ctx, insert, args...); err != nil {
+			return err
+		}
+		for _, e := range events {
+			if err := finish(ctx, t.effects, tx.ExecContext, e); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

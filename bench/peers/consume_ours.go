@@ -27,15 +27,24 @@ func openOurs(ctx context.Context, t *consumerTrial) (*consumer.Consumer, error)
 	return consumer.Open(ctx, db, t.db.dialect, consumer.Config{Name: "ours", Source: source, Logger: logger})
 }
 
-func consumeOurs(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
-	c := t.ours
-	consumer.Handle(c, outbox.Event[event]{Type: "x"}, func(ctx context.Context, tx *sql.Tx, e event) error {
-		if _, err := tx.ExecContext(ctx, insertEffect, e.K, e.N); err != nil {
-			return err
+// consumed is the type of the source's messages.
+var consumed = outbox.Event[event]{Type: "x"}
+
+// consumeOurs returns our consumer, after these steps have set it up.
+func consumeOurs(steps ...func(*consumerTrial)) consumeFunc {
+	return func(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
+		for _, step := range steps {
+			step(t)
 		}
-		return t.effects.fault(e)
+		return runOurs(ctx, t.ours, b)
+	}
+}
+
+// handle adds a handler for one message, with database/sql.
+func handle(t *consumerTrial) {
+	consumer.Handle(t.ours, consumed, func(ctx context.Context, tx *sql.Tx, e event) error {
+		return apply(ctx, t.effects, tx.ExecContext, e)
 	})
-	return runOurs(ctx, c, b)
 }
 
 func runOurs(ctx context.Context, c *consumer.Consumer, b *trial.Broker) error {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -17,40 +18,111 @@ func postgresDSN(t *testing.T) string {
 	return dsn
 }
 
-// Every consumer keeps order although handlers fail. A run checks the effects itself.
-func TestConsumers(t *testing.T) {
-	dsn := postgresDSN(t)
+// onServers runs a test on each engine that the consumers support.
+func onServers(t *testing.T, test func(t *testing.T, dsn string)) {
+	for _, name := range []string{"postgres", "mysql"} {
+		t.Run(name, func(t *testing.T) {
+			variable := "OUTBOX_TEST_" + strings.ToUpper(name) + "_DSN"
+			dsn := os.Getenv(variable)
+			if dsn == "" {
+				t.Skip("set " + variable)
+			}
+			test(t, dsn)
+		})
+	}
+}
+
+func testDatabase(t *testing.T, dsn string) *database {
+	t.Helper()
+	e, err := engineOf(dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := &database{engine: e}
+	t.Cleanup(func() { _ = d.close() }) // the schema has a random name
+	if err := d.create(t.Context(), dsn); err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+// startNATS returns the URL of a new server.
+func startNATS(t *testing.T) string {
+	t.Helper()
 	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.Start()
-	defer s.Shutdown()
+	t.Cleanup(s.Shutdown)
 	if !s.ReadyForConnections(time.Minute) {
 		t.Fatal("the NATS server did not get ready")
 	}
-	var out strings.Builder
-	args := strings.Fields("-measures drain,latency,memory -rounds 1 -messages 500 -fail 7 -duration 20ms")
-	if err := run(t.Context(), append(args, "-dsn", dsn, "-nats", s.ClientURL()), &out); err != nil || !strings.Contains(out.String(), "500 in table") {
-		t.Errorf("run returned %v; want no error and three tables:\n%s", err, &out)
-	}
+	return s.ClientURL()
+}
+
+// Every consumer keeps order although handlers fail. A run checks the effects itself.
+func TestConsumers(t *testing.T) {
+	onServers(t, func(t *testing.T, dsn string) {
+		url := startNATS(t)
+		for _, c := range []struct{ workload, args, want string }{
+			{"own-rows", "-measures drain,latency,memory -messages 500 -fail 7 -duration 20ms", "500 in table"},
+			{"shared-rows", "-measures drain -messages 50", "drain, shared-rows"},
+			{"distant", "-measures drain -messages 50 -only ours-shared,loop-workers", "(1 ×)"},
+		} {
+			t.Run(c.workload, func(t *testing.T) {
+				var out strings.Builder
+				args := append(strings.Fields(c.args), "-rounds", "1", "-workloads", c.workload, "-dsn", dsn, "-nats", url)
+				if err := run(t.Context(), args, &out); err != nil || !strings.Contains(out.String(), c.want) {
+					t.Errorf("run returned %v; want no error and %q in the output:\n%s", err, c.want, &out)
+				}
+			})
+		}
+	})
 }
 
 func TestCheckFindsWrongEffects(t *testing.T) {
-	d := &database{engine: postgresEngine}
-	defer d.close() //nolint:errcheck // the schema has a random name
-	if err := d.create(t.Context(), postgresDSN(t)); err != nil {
-		t.Fatal(err)
-	}
-	f, err := createEffects(t.Context(), d, 0)
+	onServers(t, func(t *testing.T, dsn string) {
+		for rows, want := range map[string]string{
+			"(1, 4), (1, 0), (2, 1), (2, 1), (2, 1)":         "3 effects are missing, 2 repeated and 1 out of order",
+			"(1, 0), (1, 1), (1, 2), (1, 3), (1, 4), (1, 5)": "the shared rows have 0 updates for 6 messages",
+		} {
+			f, err := createEffects(t.Context(), testDatabase(t, dsn), workload{scene: scene{sharedRows: true}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := f.db.ExecContext(t.Context(), `INSERT INTO effects (k, n) VALUES `+rows); err != nil {
+				t.Fatal(err)
+			}
+			if err := f.check(t.Context(), 6); err == nil || err.Error() != want {
+				t.Errorf("got %v, want %s", err, want)
+			}
+		}
+	})
+}
+
+// A stricter level would slow the peers down, above all on shared rows.
+func TestPeersHaveTheDefaultIsolation(t *testing.T) {
+	pool, err := testDatabase(t, postgresDSN(t)).fastPool(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.db.ExecContext(t.Context(), `INSERT INTO effects (k, n) VALUES (1, 4), (1, 0), (2, 1), (2, 1), (2, 1)`); err != nil {
-		t.Fatal(err)
+	err = inPlainTx(t.Context(), pool, func(tx wsql.Tx) error {
+		_, err := tx.ExecContext(t.Context(), `DO $$ BEGIN
+			ASSERT current_setting('transaction_isolation') = current_setting('default_transaction_isolation'); END $$`)
+		return err
+	})
+	if err != nil {
+		t.Error(err)
 	}
-	const want = "3 effects are missing, 2 repeated and 1 out of order"
-	if err := f.check(t.Context(), 6); err == nil || err.Error() != want {
-		t.Errorf("got %v, want %s", err, want)
+}
+
+func TestOneKeyReachesAllProducts(t *testing.T) {
+	seen := map[uint64]bool{}
+	for n := range 20 * products {
+		seen[event{N: n}.product()] = true
+	}
+	if len(seen) != products {
+		t.Errorf("got %d products, want %d", len(seen), products)
 	}
 }

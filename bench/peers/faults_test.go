@@ -118,6 +118,7 @@ func killRelay(ctx context.Context, db *database) error {
 }
 
 func TestMain(m *testing.M) {
+	becomeProxyIfAsked()
 	if dsn := os.Getenv(victimDSN); dsn != "" {
 		log.Fatal(runVictim(context.Background(), dsn))
 	}

@@ -23,7 +23,7 @@ type kafkaTrial struct {
 
 func (s *site) try(ctx context.Context, db *database, w workload, m measure[*kafkaTrial], open pipelineOpener) (_ []float64, err error) {
 	t := &kafkaTrial{workload: w, site: s, db: db}
-	if t.postgres, err = postmaster(ctx, db); err != nil {
+	if t.postgres, err = serverProcess(ctx, db); err != nil {
 		return nil, err
 	}
 	if t.topic, err = createTopic(ctx, s.address, t.db.schema); err != nil {

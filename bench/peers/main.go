@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"log"
 	"os"
@@ -21,6 +22,7 @@ import (
 // workload is the same for every contender.
 type workload struct {
 	tuning
+	scene          scene
 	messages, rate int
 	duration       time.Duration
 	fail           int
@@ -35,12 +37,14 @@ type session struct {
 	dsn         string
 	only, which string // the chosen contenders and measures
 	rounds      int
-	rates       []int // for steady
+	rates       []int   // for steady
+	scenes      []scene // for consumers
 	out         io.Writer
 }
 
 func main() {
 	log.SetFlags(0)
+	becomeProxyIfAsked()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:], os.Stdout); err != nil {
@@ -55,7 +59,8 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	flags.StringVar(&s.dsn, "dsn", "", "postgres://…, mysql://… or sqlite:DIRECTORY")
 	flags.StringVar(&s.only, "only", "", "contenders, separated by commas (default all)")
 	flags.StringVar(&s.which, "measures", "", "measures, separated by commas (default all but memory and outage)")
-	natsURL := flags.String("nats", "", "measure consumers, on this NATS server and PostgreSQL")
+	natsURL := flags.String("nats", "", "measure consumers, on this NATS server and PostgreSQL or MySQL")
+	workloads := flags.String("workloads", "own-rows", "with -nats: own-rows, shared-rows or distant, separated by commas")
 	kafka := flags.Bool("kafka", false, "measure the command beside Debezium, from PostgreSQL to a Kafka that this starts")
 	flags.IntVar(&s.rounds, "rounds", 5, "rounds of each measure")
 	profile := flags.String("cpuprofile", "", "write a CPU profile to this `file`")
@@ -99,10 +104,15 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		return runRelays(ctx, s)
 	case *natsURL != "" && *kafka:
 		return errors.New("-nats and -kafka choose different measures: give one of them")
-	case s.engine != postgresEngine:
-		return errors.New("-nats and -kafka need PostgreSQL: give -dsn postgres://…")
+	case *kafka && s.engine != postgresEngine:
+		return errors.New("-kafka needs PostgreSQL: give -dsn postgres://…")
 	case *kafka:
 		return runKafka(ctx, s)
+	case consumerSQL[s.engine] == nil:
+		return errors.New("-nats needs a database server: give -dsn postgres://… or mysql://…")
+	}
+	if s.scenes, err = choose(scenes, *workloads); err != nil {
+		return fmt.Errorf("workloads: %w", err)
 	}
 	return runConsumers(ctx, s, *natsURL)
 }

@@ -22,7 +22,7 @@ func TestCostTableComparesWithTheLoop(t *testing.T) {
 		{"a", [][]float64{{90}, {math.NaN()}, {500}}},
 		{"loop-update", [][]float64{{60}, {math.NaN()}, {499}}},
 	})
-	if want := "|a|90(1.5×)|–|500|\n|loop-update|60(1×)|–|499|\n"; !strings.HasSuffix(strings.ReplaceAll(got, " ", ""), want) {
+	if want := "|a|90(1.5×)|90–90|–|500|\n|loop-update|60(1×)|60–60|–|499|\n"; !strings.HasSuffix(strings.ReplaceAll(got, " ", ""), want) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }

@@ -17,6 +17,12 @@ type result struct {
 
 func (r result) median(column int) float64 { return trial.Percentile(r.columns[column], 50) }
 
+// spread formats the range of the first column.
+func (r result) spread() string {
+	first := r.columns[0]
+	return trial.Number(slices.Min(first)) + "–" + trial.Number(slices.Max(first))
+}
+
 // table formats medians as Markdown. Range and ratio refer to the first column.
 func table(title string, columns []string, results []result) string {
 	var b strings.Builder
@@ -27,20 +33,18 @@ func table(title string, columns []string, results []result) string {
 		for i := range columns {
 			cells = append(cells, trial.Number(r.median(i)))
 		}
-		first := r.columns[0]
-		spread := trial.Number(slices.Min(first)) + "–" + trial.Number(slices.Max(first))
 		ratio := trial.Number(results[0].median(0) / r.median(0))
-		row(&b, r.name, slices.Insert(cells, 1, spread, ratio)...)
+		row(&b, r.name, slices.Insert(cells, 1, r.spread(), ratio)...)
 	}
 	return b.String()
 }
 
 // costTable formats medians as Markdown. If the contender named base took part, the first n columns also
-// show their ratio to its figures.
+// show their ratio to its figures. The range refers to the first column.
 func costTable(title string, columns []string, n int, base string, results []result) string {
 	var b strings.Builder
-	row(&b, title, columns...)
-	row(&b, "---", slices.Repeat([]string{"---:"}, len(columns))...)
+	row(&b, title, slices.Insert(slices.Clone(columns), 1, "range")...)
+	row(&b, "---", slices.Repeat([]string{"---:"}, len(columns)+1)...)
 	at := slices.IndexFunc(results, func(r result) bool { return r.name == base })
 	for _, r := range results {
 		var cells []string
@@ -52,7 +56,7 @@ func costTable(title string, columns []string, n int, base string, results []res
 			}
 			cells = append(cells, cell)
 		}
-		row(&b, r.name, cells...)
+		row(&b, r.name, slices.Insert(cells, 1, r.spread())...)
 	}
 	return b.String()
 }

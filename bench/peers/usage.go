@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -48,24 +49,64 @@ func cpuTime(pid int) (sum time.Duration) {
 	return sum
 }
 
-// peakMemory returns the most bytes that a process has had in memory.
-func peakMemory(pid int) float64 {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	_, rest, _ := strings.Cut(string(text), "VmHWM:")
-	var kibibytes float64
-	_, _ = fmt.Sscan(rest, &kibibytes) // 0 if the process has ended
-	return kibibytes * 1024
+// ownCPUTime returns the CPU time so far of this process, without its children.
+func ownCPUTime() time.Duration {
+	_, fields := stat(os.Getpid())
+	if fields == nil {
+		return 0
+	}
+	return time.Duration(fields[statFirstCPU]+fields[statFirstCPU+1]) * tick
 }
 
-// postmaster returns the id of the process whose children are all other processes of a PostgreSQL server.
-func postmaster(ctx context.Context, db *database) (int, error) {
-	var session int
-	if err := db.admin.QueryRowContext(ctx, db.base.Thread).Scan(&session); err != nil {
+// status returns a number from /proc/PID/status, or 0 if there is no such process.
+func status(pid int, name string) (n int) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, rest, _ := strings.Cut(string(text), name+":")
+	_, _ = fmt.Sscan(rest, &n)
+	return n
+}
+
+// peakMemory returns the most bytes that a process has had in memory.
+func peakMemory(pid int) float64 { return float64(status(pid, "VmHWM")) * 1024 }
+
+// serverProcess returns the id of the process that, with its children, does all the work of a database server.
+func serverProcess(ctx context.Context, db *database) (int, error) {
+	var thread int
+	if err := db.admin.QueryRowContext(ctx, db.base.Thread).Scan(&thread); err != nil {
 		return 0, err
 	}
-	name, fields := stat(session)
-	if name != "postgres" && name != "postmaster" {
-		return 0, errors.New("the server's processes are not visible: run PostgreSQL on this Linux machine, outside a container")
+	pid := status(thread, "Tgid")
+	name, fields := stat(pid)
+	switch name {
+	case "postgres", "postmaster":
+		return fields[statParent], nil
+	case "mysqld", "mariadbd":
+		return pid, nil
 	}
-	return fields[statParent], nil
+	return 0, errors.New("the server's processes are not visible: run the database on this Linux machine, outside a container")
+}
+
+// A cpuMeter measures the CPU time of this process and of a database server.
+type cpuMeter struct {
+	pid         int           // the server's, or 0 if it is not visible
+	own, server time.Duration // at the start
+}
+
+func startCPUMeter(ctx context.Context, db *database) cpuMeter {
+	pid, err := serverProcess(ctx, db)
+	if err != nil {
+		note("CPU time is left out: " + err.Error())
+		return cpuMeter{}
+	}
+	return cpuMeter{pid: pid, server: cpuTime(pid), own: ownCPUTime()}
+}
+
+// microseconds returns the CPU times since the start, or NaN if they are unknown.
+func (m cpuMeter) microseconds() (own, server float64) {
+	if m.pid == 0 {
+		return math.NaN(), math.NaN()
+	}
+	own = float64((ownCPUTime() - m.own).Microseconds())
+	server = float64((cpuTime(m.pid) - m.server).Microseconds())
+	return own, server
 }

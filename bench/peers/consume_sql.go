@@ -1,0 +1,40 @@
+package main
+
+// statements are an engine's SQL for the consumers' measures.
+type statements struct {
+	create                      []string // the table handled is the peers' inbox, and checkpoint is for consumeWorkers
+	recordID, saveCheckpoint    string
+	insertEffect, updateProduct string
+	compactInbox, inboxSize     string // empty if the engine gives no exact size
+}
+
+var consumerSQL = map[*engine]*statements{
+	postgresEngine: {
+		create: []string{
+			`CREATE TABLE effects (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, k integer NOT NULL, n integer NOT NULL)`,
+			`CREATE TABLE products (id integer PRIMARY KEY, sold integer NOT NULL DEFAULT 0)`,
+			`CREATE TABLE handled (id uuid PRIMARY KEY, at timestamptz NOT NULL DEFAULT now())`,
+			`CREATE TABLE checkpoint AS SELECT 0::bigint AS seq`,
+			`CHECKPOINT`,
+		},
+		recordID:       `INSERT INTO handled (id) VALUES ($1) ON CONFLICT DO NOTHING`,
+		saveCheckpoint: `UPDATE checkpoint SET seq = $1`,
+		insertEffect:   `INSERT INTO effects (k, n) VALUES ($1, $2)`,
+		updateProduct:  `UPDATE products SET sold = sold + 1 WHERE id = $1`,
+		compactInbox:   `VACUUM FULL handled, ours_inbox`,
+		inboxSize:      `SELECT greatest(pg_total_relation_size('handled'), pg_total_relation_size('ours_inbox'))`,
+	},
+	mysqlEngine: {
+		create: []string{
+			`CREATE TABLE effects (id bigint AUTO_INCREMENT PRIMARY KEY, k integer NOT NULL, n integer NOT NULL)`,
+			`CREATE TABLE products (id integer PRIMARY KEY, sold integer NOT NULL DEFAULT 0)`,
+			`CREATE TABLE handled (id binary(16) PRIMARY KEY, at datetime(6) NOT NULL DEFAULT now(6))`,
+			`CREATE TABLE checkpoint (seq bigint NOT NULL)`,
+			`INSERT INTO checkpoint VALUES (0)`,
+		},
+		recordID:       `INSERT IGNORE INTO handled (id) VALUES (unhex(replace(?, '-', '')))`,
+		saveCheckpoint: `UPDATE checkpoint SET seq = ?`,
+		insertEffect:   `INSERT INTO effects (k, n) VALUES (?, ?)`,
+		updateProduct:  `UPDATE products SET sold = sold + 1 WHERE id = ?`,
+	},
+}
