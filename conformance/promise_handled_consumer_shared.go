@@ -63,7 +63,7 @@ var batchDeadlockFallsBack = Scenario{
 			t.note("the engine runs one batch at a time, so none can deadlock")
 		}
 		in := t.second()
-		c := t.bareConsumer(in, consumer.Config{Handlers: consumer.Settings{BatchSize: 4, Timeout: t.target.Timeout}})
+		c := t.bareConsumer(in, consumer.Config{Concurrency: 8, Handlers: consumer.Settings{BatchSize: 4, Timeout: t.target.Timeout}})
 		var batches, singles atomic.Int64
 		locked := [2]chan struct{}{make(chan struct{}), make(chan struct{})}
 		consumer.HandleBatch(c, numbered, func(ctx context.Context, tx *sql.Tx, values []int64) error {

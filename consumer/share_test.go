@@ -79,7 +79,7 @@ func TestWhichMessagesShareATransaction(t *testing.T) {
 func TestSharingHandlersGetTheirOwnContext(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		type key struct{}
-		f := newFixture(t, consumer.Config{})
+		f := newFixture(t, consumer.Config{Relay: relay.Config{UntilEmpty: true}})
 		f.Use(func(ctx context.Context, m relay.Message, next func(context.Context) (consumer.Outcome, error)) (consumer.Outcome, error) {
 			return next(context.WithValue(ctx, key{}, m.Revision))
 		})
@@ -88,7 +88,8 @@ func TestSharingHandlersGetTheirOwnContext(t *testing.T) {
 			seen = append(seen, ctx.Value(key{}))
 			return nil
 		})
-		f.deliver("", typed(exported.Type, steps("k", 1, 2, 3, 4))...)
+		f.receive(typed(exported.Type, steps("k", 1, 2, 3, 4))...)
+		f.must(f.Run(t.Context()))
 		if got := fmt.Sprint(*sizes, seen); got != "[1 3] [1 2 3 4]" {
 			t.Errorf("got the sizes and values %s, want [1 3] [1 2 3 4]", got)
 		}

@@ -67,7 +67,7 @@ func TestHandlerSwitchesToATenantsSchema(t *testing.T) {
 		f.OK(err)
 		c := f.Consumer(in, consumer.Config{Concurrency: 1, Handlers: consumer.Settings{ShareTx: true, MaxAttempts: 1}})
 		consumer.Handle(c, storetest.Counted, func(ctx context.Context, tx *sql.Tx, n int) error {
-			if _, err := tx.ExecContext(ctx, `SELECT set_config('search_path', quote_ident($1), true)`, tenants[n]); err != nil {
+			if _, err := tx.ExecContext(ctx, `SELECT set_config('search_path', quote_ident($1), true)`, tenants[n%2]); err != nil {
 				return err
 			}
 			if _, err := tx.ExecContext(ctx, `INSERT INTO invoices VALUES ($1)`, n); err != nil {
@@ -76,11 +76,11 @@ func TestHandlerSwitchesToATenantsSchema(t *testing.T) {
 			_, err := storetest.Counted.Enqueue(ctx, out, tx, "k", n)
 			return err
 		})
-		f.Receive(c, "k", 0, 1, 0, 1)
+		f.Receive(c, "k", 1, 2, 3, 4)
 		f.OK(c.Run(t.Context()))
 		f.Is("dead messages", f.DeadReasons(c), "[]")
 		for n, tenant := range tenants {
-			f.Is("a tenant's invoices", f.Count(fmt.Sprintf(`SELECT count(*) FROM %q.invoices WHERE n = %d`, tenant, n)), 2)
+			f.Is("a tenant's invoices", f.Count(fmt.Sprintf(`SELECT count(*) FROM %q.invoices WHERE mod(n, 2) = %d`, tenant, n)), 2)
 		}
 	})
 }
