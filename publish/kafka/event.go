@@ -31,6 +31,10 @@ func (p *Publisher) encode(m *relay.Message) (*kgo.Record, int, error) {
 	if !isTopic(topic) {
 		return nil, 0, relay.Permanent(fmt.Errorf("kafka publisher: topic %q: %q is not a valid Kafka topic name, which has up to 249 of the characters a-z, A-Z, 0-9, '.', '_' and '-': choose another topic, or map it", m.Topic, topic))
 	}
+	key, err := p.recordKey(m, topic)
+	if err != nil {
+		return nil, 0, relay.Permanent(fmt.Errorf("kafka publisher: topic %q: %w", m.Topic, err))
+	}
 	attributes, err := cloudevents.Attributes(p.cfg.Source, m)
 	if err != nil {
 		return nil, 0, relay.Permanent(fmt.Errorf("kafka publisher: topic %q: %w", m.Topic, err))
@@ -38,7 +42,7 @@ func (p *Publisher) encode(m *relay.Message) (*kgo.Record, int, error) {
 	for i, a := range attributes {
 		attributes[i].Name = headerOf(a)
 	}
-	r, size := newRecord(topic, m, append(attributes, cloudevents.PlainHeaders(m, p.cfg.PlainHeaders)...))
+	r, size := newRecord(topic, key, m, append(attributes, cloudevents.PlainHeaders(m, p.cfg.PlainHeaders)...))
 	if most := p.cfg.MaxBytes - batchOverhead; size > most {
 		return nil, 0, relay.Permanent(fmt.Errorf("kafka publisher: topic %q: the message has %d bytes with its headers, and at most %d are sent: raise the publisher's limit and the topic's max.message.bytes, or store the payload elsewhere", m.Topic, size, most))
 	}
@@ -64,8 +68,8 @@ func headerOf(a cloudevents.Attribute) string {
 }
 
 // newRecord returns a record with these headers, and an upper bound on its size. The key and the headers' values share one allocation.
-func newRecord(topic string, m *relay.Message, headers []cloudevents.Attribute) (*kgo.Record, int) {
-	texts, size := len(m.Key), recordOverhead+len(m.Payload)
+func newRecord(topic, key string, m *relay.Message, headers []cloudevents.Attribute) (*kgo.Record, int) {
+	texts, size := len(key), recordOverhead+len(m.Payload)
 	for _, h := range headers {
 		texts, size = texts+len(h.Value), size+headerOverhead+len(h.Name)
 	}
@@ -77,7 +81,7 @@ func newRecord(topic string, m *relay.Message, headers []cloudevents.Attribute) 
 	}
 	r := &kgo.Record{Topic: topic, Value: bytes.Clone(m.Payload), Headers: make([]kgo.RecordHeader, len(headers))}
 	if m.HasKey() {
-		r.Key = bytesOf(m.Key)
+		r.Key = bytesOf(key)
 	}
 	for i, h := range headers {
 		r.Headers[i] = kgo.RecordHeader{Key: h.Name, Value: bytesOf(h.Value)}
@@ -125,13 +129,13 @@ func attributesOf(r *kgo.Record) []cloudevents.Attribute {
 
 // delivery converts a record. An offset is used again if the topic is created anew or loses records, so
 // the id also holds the topic's id and the record's time. Inboxes store ids, so the form must never change.
-func delivery(r *kgo.Record, topic topicID) receive.Delivery {
+func (s *Source) delivery(r *kgo.Record, topic topicID) receive.Delivery {
 	headers := make([]cloudevents.Attribute, len(r.Headers))
 	for i, h := range r.Headers {
 		headers[i] = cloudevents.Attribute{Name: h.Key, Value: string(h.Value)}
 	}
 	return receive.Delivery{
-		Attributes: attributesOf(r), Headers: headers, Body: r.Value, Topic: r.Topic, Key: string(r.Key),
+		Attributes: attributesOf(r), Headers: headers, Body: r.Value, Topic: r.Topic, Key: s.messageKey(r),
 		ID: fmt.Sprintf("%x/%d/%d/%d", topic, r.Partition, r.Offset, r.Timestamp.UnixMilli()),
 	}
 }

@@ -44,7 +44,7 @@ func TestDecodeTellsNullFromEmpty(t *testing.T) {
 // A client's hook may append to a record's key or headers, which share their memory.
 func TestRecordPartsDoNotOverlap(t *testing.T) {
 	m := &relay.Message{Message: outbox.Message{Key: "key", Payload: []byte("value")}}
-	r, size := newRecord("t", m, []cloudevents.Attribute{{Name: "a", Value: "one"}, {Name: "b"}, {Name: "c", Value: "two"}})
+	r, size := newRecord("t", m.Key, m, []cloudevents.Attribute{{Name: "a", Value: "one"}, {Name: "b"}, {Name: "c", Value: "two"}})
 	_ = append(r.Key, 'x')
 	for _, h := range r.Headers {
 		_ = append(h.Value, 'x')

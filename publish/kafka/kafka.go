@@ -122,6 +122,10 @@ type Config struct {
 	// PlainHeaders names the message headers that are also sent under their own names; "*"
 	// names all. Default: only traceparent and tracestate.
 	PlainHeaders []string
+	// Base64Keys names the topics whose records have binary keys, by the message's topic or by Kafka's; "*" names all.
+	// There a message's key must be in standard base64, or it fails permanently. The decoded bytes are the record's
+	// key, and choose its partition. Default: none.
+	Base64Keys []string
 	// Partitioner chooses a key's partition. Changing it moves keys to other partitions.
 	// Default: [Murmur2].
 	Partitioner Partitioner

@@ -23,6 +23,9 @@ type SourceConfig struct {
 	Topics []string
 	// Group names the consumer group. Default: the consumer's name.
 	Group string
+	// Base64Keys names those of Topics whose records have binary keys; "*" names all. The receiver gets
+	// these keys in standard base64, as a producer writes them for [Config.Base64Keys]. Default: none.
+	Base64Keys []string
 }
 
 // Source is a [receive.Source] that reads Kafka topics as a member of a consumer group.
@@ -60,6 +63,11 @@ func NewSource(brokers string, cfg SourceConfig, options ...kgo.Opt) (*Source, e
 		}
 	}
 	cfg.Topics = slices.Compact(slices.Sorted(slices.Values(cfg.Topics)))
+	for _, topic := range cfg.Base64Keys {
+		if topic != "*" && !slices.Contains(cfg.Topics, topic) {
+			return nil, fmt.Errorf("kafka source: base64_keys (SourceConfig.Base64Keys) has %q, which the source does not read: name some of its topics, or * for all", topic)
+		}
+	}
 	s := &Source{cfg: cfg, brokers: brokers, commits: new(commitHealth), options: slices.Concat([]kgo.Opt{
 		kgo.ClientID("outbox-receiver"),
 		kgo.SessionTimeout(6 * time.Second), // the least that brokers allow by default

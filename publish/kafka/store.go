@@ -37,7 +37,7 @@ func (m *member) store(ctx context.Context, fetches kgo.Fetches) error {
 				end = c.point
 			}
 			ends[p] = end.after(f.Records)
-			deliveries = appendDeliveries(deliveries, f.Records, m.topics[p.topic])
+			deliveries = m.source.appendDeliveries(deliveries, f.Records, m.topics[p.topic])
 		}
 	})
 	if len(ends) == 0 {
@@ -85,10 +85,10 @@ func (at point) after(records []*kgo.Record) point {
 	return at
 }
 
-func appendDeliveries(deliveries []receive.Delivery, records []*kgo.Record, topic topicID) []receive.Delivery {
+func (s *Source) appendDeliveries(deliveries []receive.Delivery, records []*kgo.Record, topic topicID) []receive.Delivery {
 	for _, r := range records {
 		if !r.Attrs.IsControl() {
-			deliveries = append(deliveries, delivery(r, topic))
+			deliveries = append(deliveries, s.delivery(r, topic))
 		}
 	}
 	return deliveries

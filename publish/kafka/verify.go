@@ -35,7 +35,7 @@ func (pl *plan) verify(ctx context.Context, claimed offsets) error {
 			if r.Timestamp.UnixMilli() <= recent || r.Timestamp.After(time.Now()) {
 				continue
 			}
-			has, err := pl.m.memory.Has(ctx, new(delivery(r, pl.ids[p.topic])))
+			has, err := pl.m.memory.Has(ctx, new(pl.m.source.delivery(r, pl.ids[p.topic])))
 			if err != nil {
 				return err
 			}

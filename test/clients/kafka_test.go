@@ -5,6 +5,7 @@ package clients
 import (
 	"bytes"
 	"crypto/rand"
+	"encoding/base64"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -26,6 +27,7 @@ func TestJavaClient(t *testing.T) {
 	address := kafkatest.Start(t).Address
 	for name, test := range map[string]func(*testing.T, broker){
 		"same partitions":          samePartitions,
+		"binary keys":              binaryKeys,
 		"Java reads ours":          javaReadsOurs,
 		"we read Java's":           weReadJavas,
 		"Java skips what we abort": javaSkipsAborted,
@@ -63,6 +65,43 @@ func samePartitions(t *testing.T, b broker) {
 	}
 	if len(used) != partitions {
 		t.Errorf("the keys are in %d partitions, want all %d", len(used), partitions)
+	}
+}
+
+// binaryKeys has Java write a value for each key, and then sends the key's tombstone.
+func binaryKeys(t *testing.T, b broker) {
+	keys := [][]byte{everyByte, {0}, []byte("%00")}
+	for i := range byte(50) {
+		keys = append(keys, []byte{0, 0, 0, 0, 7, 5 * i, 255})
+	}
+	topic := b.topic(13, nil)
+	var theirs batch
+	var ours []outbox.Message
+	for _, key := range keys {
+		theirs.Records = append(theirs.Records, wire{Topic: topic, Key: key, Body: key})
+		ours = append(ours, outbox.Message{Key: base64.StdEncoding.EncodeToString(key)})
+	}
+	b.produce(theirs)
+	_, err := publish(t, b.publisher(kafka.Config{Base64Keys: []string{topic}}), topic, ours...)
+	check(t, err)
+
+	read := make(map[string][]wire)
+	for _, r := range b.consume("read_committed", topic) {
+		read[string(r.Key)] = append(read[string(r.Key)], r)
+	}
+	source, err := kafka.NewSource(b.address, kafka.SourceConfig{Topics: []string{topic}, Base64Keys: []string{"*"}})
+	check(t, err)
+	received := make(map[string][][]byte)
+	for _, m := range receiving(t, source, receive.Config{Plain: true})(2 * len(keys)) {
+		received[m.Key] = append(received[m.Key], m.Payload)
+	}
+	for i, key := range keys {
+		if r := read[string(key)]; len(r) != 2 || r[0].Partition != r[1].Partition || r[1].Body != nil {
+			t.Errorf("key %x: Java read %v, want a value and a tombstone in one partition", key, r)
+		}
+		if p := received[ours[i].Key]; len(p) != 2 || !bytes.Equal(p[0], key) || p[1] != nil {
+			t.Errorf("key %x: we received %x, want a value and a tombstone", key, p)
+		}
 	}
 }
 

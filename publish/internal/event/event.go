@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -40,6 +41,11 @@ func OrderingKey(m *relay.Message, legal func(key string) bool) string {
 		return m.Key
 	}
 	return fmt.Sprintf("sha256-%x", sha256.Sum256([]byte(m.Key)))
+}
+
+// Listed reports whether a setting's list of topics has one of the names, or "*".
+func Listed(list []string, names ...string) bool {
+	return slices.ContainsFunc(list, func(entry string) bool { return entry == "*" || slices.Contains(names, entry) })
 }
 
 // Exact returns the event in JSON form. A payload whose white space would change as data goes into data_base64.

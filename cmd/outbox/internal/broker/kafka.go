@@ -15,11 +15,11 @@ var kafkaKind = kind{
 	system: "kafka", schemes: []string{"kafka"}, publisher: openKafka, source: kafkaSource, destination: prefixOr("topic"),
 	publisherForm: form{"kafka://host:9092", `one CloudEvent per record to Kafka; accepted when all in-sync
 replicas have it`},
-	sourceForm: form{"kafka://host:9092?topics=orders,refunds", "Kafka topics; option: group"},
+	sourceForm: form{"kafka://host:9092?topics=orders,refunds", "Kafka topics; options: base64_keys, group"},
 }
 
 var kafkaNames = optionNames{
-	connection: "ca cert key password_file sasl sasl_extensions tls token_file",
+	connection: "base64_keys ca cert key password_file sasl sasl_extensions tls token_file",
 	publisher:  "clients compression create max_bytes missing_grace partitioner plain_headers prefix topic transactional_id",
 	source:     "group topics",
 }
@@ -31,7 +31,7 @@ func openKafka(b *brokerURL, source string) (relay.Publisher, error) {
 		Source: source, TransactionalID: b.options["transactional_id"],
 		Partitioner: kafka.Partitioner(b.options["partitioner"]), PlainHeaders: b.list("plain_headers"),
 		MissingGrace: b.duration("missing_grace"), Topic: b.destination("topic"), CreateTopics: b.boolean("create", false),
-		Clients: b.number("clients"), MaxBytes: b.number("max_bytes"),
+		Clients: b.number("clients"), MaxBytes: b.number("max_bytes"), Base64Keys: b.topics("base64_keys"),
 	}
 	options := kafkaClient(b)
 	if b.err != nil {
@@ -43,11 +43,12 @@ func openKafka(b *brokerURL, source string) (relay.Publisher, error) {
 func kafkaSource(b *brokerURL, s *Source) (receive.Source, error) {
 	b.parse(b.known(kafkaNames)...)
 	s.group, s.reads = b.options["group"], b.required("topics", "orders,refunds")
+	cfg := kafka.SourceConfig{Topics: s.reads, Group: s.group, Base64Keys: b.topics("base64_keys")}
 	options := kafkaClient(b)
 	if b.err != nil {
 		return nil, b.err
 	}
-	return kafka.NewSource(b.servers, kafka.SourceConfig{Topics: s.reads, Group: s.group}, options...)
+	return kafka.NewSource(b.servers, cfg, options...)
 }
 
 var kafkaCodecs = map[string]kgo.CompressionCodec{

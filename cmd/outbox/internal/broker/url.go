@@ -173,6 +173,14 @@ func (b *brokerURL) list(name string) []string {
 	return strings.Fields(strings.ReplaceAll(b.options[name], ",", " "))
 }
 
+// topics is like list, for an option that could be taken for a switch.
+func (b *brokerURL) topics(name string) []string {
+	if slices.Contains([]string{"true", "false", "1", "0"}, strings.ToLower(b.options[name])) {
+		b.failf("option %s is not a switch: list the topics, or give * for all", name)
+	}
+	return b.list(name)
+}
+
 // required is like list, but refuses an empty one.
 func (b *brokerURL) required(name, example string) []string {
 	values := b.list(name)
