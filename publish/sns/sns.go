@@ -52,6 +52,10 @@ type Config struct {
 	// PlainHeaders names the message headers that also become message attributes, as for filter policies; "*" means all.
 	// A message with more than ten of them fails permanently.
 	PlainHeaders []string
+	// PlainBody names the topics whose body is only the payload, by the message's topic or the SNS topic's name; "*" means all.
+	// The attributes ce_id, ce_type and content-type go with it. A payload that is empty or not text fails permanently.
+	// Default: every body is a CloudEvent.
+	PlainBody []string
 	// Logger gets a warning if two names lead to one SNS topic, or if subscriptions cannot be listed. Default: [slog.Default].
 	Logger *slog.Logger
 }
@@ -84,7 +88,7 @@ func New(config aws.Config, cfg Config) (*Publisher, error) {
 	p.audience = audience.Topics{Look: p.look, Warn: p.warnBlind, Trust: trustFor}
 	p.shared = &amazon.Publisher{
 		Name: "sns publisher", Noun: "SNS topic", Right: "sns:Publish", MaxName: maxName, RequestBytes: defaultBytes, Ready: p.audience.Check, Send: p.send,
-		Source: source, PlainHeaders: cfg.PlainHeaders, Map: cfg.Topic, Standard: cfg.Standard, Logger: cfg.Logger,
+		Source: source, PlainHeaders: cfg.PlainHeaders, PlainBody: cfg.PlainBody, Map: cfg.Topic, Standard: cfg.Standard, Logger: cfg.Logger,
 		Missing: missing.Topics{Grace: cmp.Or(cfg.MissingGrace, missing.Forever)}, Credentials: config.Credentials, Disconnect: disconnect, Closed: make(chan struct{}),
 	}
 	return p, nil

@@ -5,6 +5,7 @@
 //
 // The body is the CloudEvent in JSON form. A payload that would not arrive byte for byte as data, such as JSON with line
 // breaks, is in data_base64. The trace context and Config.PlainHeaders are also message attributes. [Decode] restores the message.
+// For consumers that expect only the payload, set Config.PlainBody.
 //
 // # Order
 //
@@ -59,6 +60,10 @@ type Config struct {
 	// PlainHeaders names the message headers that also become message attributes; "*" means all.
 	// A message with more than ten of them fails permanently.
 	PlainHeaders []string
+	// PlainBody names the topics whose body is only the payload, by the message's topic or the queue's name; "*" means all.
+	// The attributes ce_id, ce_type and content-type go with it. A payload that is empty or not text fails permanently.
+	// Default: every body is a CloudEvent.
+	PlainBody []string
 	// Logger gets a warning if two names lead to one queue. Default: [slog.Default].
 	Logger *slog.Logger
 }
@@ -85,7 +90,7 @@ func New(config aws.Config, cfg Config) (*Publisher, error) {
 	}
 	return &Publisher{c, &amazon.Publisher{
 		Name: "sqs publisher", Noun: "queue", Right: "sqs:SendMessage", MaxName: maxName, RequestBytes: amazon.MaxBytes, Send: c.send,
-		Source: source, PlainHeaders: cfg.PlainHeaders, Map: cfg.Queue, Standard: cfg.Standard, Logger: cfg.Logger,
+		Source: source, PlainHeaders: cfg.PlainHeaders, PlainBody: cfg.PlainBody, Map: cfg.Queue, Standard: cfg.Standard, Logger: cfg.Logger,
 		Missing: missing.Topics{Grace: cmp.Or(cfg.MissingGrace, missing.Forever)}, Credentials: config.Credentials, Disconnect: c.disconnect, Closed: make(chan struct{}),
 	}}, nil
 }

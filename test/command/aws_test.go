@@ -1,6 +1,8 @@
 package command
 
 import (
+	"encoding/base64"
+	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
@@ -36,6 +38,28 @@ func TestAmazon(t *testing.T) {
 		receiver.Stop()
 		if events := s.Deliver(); len(events) != 4 || events[0].Topic != "orders" {
 			t.Errorf("got %+v, want the four events without their envelopes", events)
+		}
+	})
+	t.Run("PlainBody", func(t *testing.T) {
+		if err := server.Subscribe(t.Context(), "plain.fifo", "plain.fifo", true); err != nil {
+			t.Fatal(err)
+		}
+		const body = " <order id=\"é\"/>\n"
+		s := cmdtest.Migrated(t)
+		for i, scheme := range []string{"sqs", "sns"} {
+			s.OK(`{"topic":"plain","key":"a","type":"placed","data_base64":"`+base64.StdEncoding.EncodeToString([]byte(body))+`"}`, "enqueue")
+			url := scheme + at + "?tls=false&plain_body="
+			if r := s.Run(nil, "relay", "--until-empty", "--publish", url+"true"); !strings.Contains(r.Err, "list the topics") {
+				t.Errorf("got %v, want a refusal of the value true", r)
+			}
+			s.OK("", "relay", "--until-empty", "--publish", url+"plain")
+			got, err := server.Drain(t.Context(), "plain.fifo")
+			if err != nil || len(got) != i+1 {
+				t.Fatalf("%s: got %d messages (%v), want %d", scheme, len(got), err, i+1)
+			}
+			if m := got[i]; *m.Body != body || m.Attributes["MessageGroupId"] != "a" || m.MessageAttributes["ce_id"].StringValue == nil {
+				t.Errorf("%s: got %q with %v and %v, want the payload, its group and its id", scheme, *m.Body, m.Attributes, m.MessageAttributes)
+			}
 		}
 	})
 	t.Run("Standard", func(t *testing.T) {

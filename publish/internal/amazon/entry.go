@@ -37,17 +37,26 @@ type Entry struct {
 }
 
 // encode returns the entry for m, without an ID. Retrying cannot mend its error.
-func encode(m *relay.Message, source string, plainHeaders []string, fifo bool) (e Entry, err error) {
+func (p *Publisher) encode(m *relay.Message, destination string) (e Entry, err error) {
 	for name, value := range m.Headers {
 		if !utf8.ValidString(name) || !utf8.ValidString(value) {
 			return e, fmt.Errorf("header %q is not UTF-8: encode it, for example as base64", name)
 		}
 	}
-	e.Attributes, err = attributes(m, plainHeaders)
+	headers := cloudevents.PlainHeaders(m, p.PlainHeaders)
+	if event.Listed(p.PlainBody, m.Topic, destination) {
+		e.Body, err = plainBody(m)
+		if err != nil {
+			return e, err
+		}
+		headers = append(headers, plainAttributes(m)...)
+	} else {
+		e.Body = escaper.Replace(string(event.Exact(p.Source, m, "\ufffe\uffff")))
+	}
+	e.Attributes, err = attributes(headers)
 	if err != nil {
 		return e, err
 	}
-	e.Body = escaper.Replace(string(event.Exact(source, m, "\ufffe\uffff")))
 	e.bytes = len(e.Body)
 	for _, a := range e.Attributes {
 		e.bytes += len(a.Name) + len(AttributeType) + len(a.Value)
@@ -55,7 +64,7 @@ func encode(m *relay.Message, source string, plainHeaders []string, fifo bool) (
 	if e.bytes > MaxBytes {
 		return e, fmt.Errorf("the event has %d bytes, and AWS's limit is %d (1 MiB): send the payload by reference", e.bytes, MaxBytes)
 	}
-	if fifo {
+	if IsFIFO(destination) {
 		e.Group, e.Duplicate = new(event.OrderingKey(m, isGroup)), new(event.DuplicateID(m))
 	}
 	return e, nil
@@ -64,14 +73,17 @@ func encode(m *relay.Message, source string, plainHeaders []string, fifo bool) (
 // escaper escapes the only characters that JSON allows and SQS does not.
 var escaper = strings.NewReplacer("\ufffe", `\ufffe`, "\uffff", `\uffff`)
 
-// attributes returns the headers that are also attributes. The trace context gives way to those that the user has named.
-func attributes(m *relay.Message, names []string) ([]cloudevents.Attribute, error) {
-	all := slices.DeleteFunc(cloudevents.PlainHeaders(m, names), func(a cloudevents.Attribute) bool {
-		return a.Value == "" || !isAttributeName(a.Name)
+// optional lists the attributes that give way to those that the user has named.
+var optional = []string{"traceparent", "tracestate", typeAttribute, contentTypeAttribute}
+
+// attributes returns the headers that are sent as attributes.
+func attributes(headers []cloudevents.Attribute) ([]cloudevents.Attribute, error) {
+	all := slices.DeleteFunc(headers, func(a cloudevents.Attribute) bool {
+		return a.Value == "" || !isText(a.Value) || !isAttributeName(a.Name)
 	})
 	if len(all) > maxAttributes {
 		all = slices.DeleteFunc(all, func(a cloudevents.Attribute) bool {
-			return strings.EqualFold(a.Name, "traceparent") || strings.EqualFold(a.Name, "tracestate")
+			return slices.Contains(optional, strings.ToLower(a.Name))
 		})
 	}
 	if len(all) > maxAttributes {

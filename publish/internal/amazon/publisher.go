@@ -35,6 +35,7 @@ type Publisher struct {
 
 	Source       string
 	PlainHeaders []string
+	PlainBody    []string
 	// Map may be nil. Its result and Standard are the arguments of [Name].
 	Map      func(topic string) string
 	Standard bool
@@ -72,7 +73,7 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 		var err error
 		destinations[i], err = p.destination(ctx, m.Prefix+m.Topic)
 		if err == nil {
-			entries[i], err = encode(m, p.Source, p.PlainHeaders, IsFIFO(destinations[i]))
+			entries[i], err = p.encode(m, destinations[i])
 		}
 		entries[i].ID = strconv.Itoa(i)
 		if err != nil {

@@ -12,14 +12,14 @@ var snsKind = kind{
 accepted when SNS has taken it`},
 }
 
-var snsNames = optionNames{connection: "ca cert key region tls", publisher: "fifo missing_grace plain_headers prefix topic"}
+var snsNames = optionNames{connection: "ca cert key region tls", publisher: "fifo missing_grace plain_body plain_headers prefix topic"}
 
 // openSNS returns an SNS publisher. docs/publishers/sns.md lists the options.
 func openSNS(b *brokerURL, source string) (relay.Publisher, error) {
 	account := b.parseAmazon(snsNames, "topic")
 	cfg := sns.Config{
 		Account: account, Source: source, Topic: b.destination("topic"), Standard: b.amazonStandard("topic"),
-		MissingGrace: b.duration("missing_grace"), PlainHeaders: b.list("plain_headers"), Logger: b.log,
+		MissingGrace: b.duration("missing_grace"), PlainHeaders: b.list("plain_headers"), PlainBody: b.topics("plain_body"), Logger: b.log,
 	}
 	config := b.amazonConfig()
 	if b.err != nil {

@@ -19,7 +19,7 @@ unordered, unwrap, visibility`},
 
 var sqsNames = optionNames{
 	connection: "ca cert key queue region tls",
-	publisher:  "fifo missing_grace plain_headers prefix",
+	publisher:  "fifo missing_grace plain_body plain_headers prefix",
 	source:     "readers unordered unwrap visibility",
 }
 
@@ -28,7 +28,7 @@ func openSQS(b *brokerURL, source string) (relay.Publisher, error) {
 	account := b.parseAmazon(sqsNames, "queue")
 	cfg := sqs.Config{
 		Account: account, Source: source, Queue: b.destination("queue"), Standard: b.amazonStandard("queue"),
-		MissingGrace: b.duration("missing_grace"), PlainHeaders: b.list("plain_headers"), Logger: b.log,
+		MissingGrace: b.duration("missing_grace"), PlainHeaders: b.list("plain_headers"), PlainBody: b.topics("plain_body"), Logger: b.log,
 	}
 	config := b.amazonConfig()
 	if b.err != nil {
