@@ -45,6 +45,8 @@ func (r *Receiver) admit(in event) []message {
 	case looped:
 		m.ID = uuid.NewSHA1(m.ID, fmt.Append(nil, "loop ", in.Seq))
 		return c.keepDead(m, errLoop)
+	case in.refused != nil:
+		err = in.refused
 	case len(m.Payload) > c.MaxPayload:
 		err = fmt.Errorf("message %s has %d bytes, the limit is %d: raise the receiver's max payload; if you then replay the message, it follows newer ones of its key", m.ID, len(m.Payload), c.MaxPayload)
 	case !headersFit(m.Headers):

@@ -6,15 +6,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -29,7 +30,8 @@ type message struct {
 // An event is a decoded message that may not fit in an outbox yet.
 type event struct {
 	relay.Message
-	former uuid.UUID
+	former  uuid.UUID
+	refused error // as in [Delivery]
 }
 
 // decode returns what to store for a delivery: one message, or the parts of one that is undecodable. If spare is
@@ -37,16 +39,10 @@ type event struct {
 func (r *Receiver) decode(d *Delivery, spare uuid.UUID) []message {
 	e, err := r.cfg.read(d, spare)
 	if err != nil {
-		m := outbox.Message{ID: cmp.Or(spare, undecodableID(d)), Topic: d.Topic, Payload: d.Body, Headers: asMap(d.Headers)}
-		m.Headers[reserved.Delivery] = marshalDelivery(d)
-		if !headersFit(m.Headers) { // the message's own headers must do
-			m.Headers[reserved.Delivery] = marshalDelivery(&Delivery{Attributes: d.Attributes, Topic: d.Topic, Key: d.Key, ID: d.ID, UniqueID: d.UniqueID})
-		}
-		if len(d.Body) > r.cfg.MaxPayload || !headersFit(m.Headers) {
-			delete(m.Headers, reserved.Delivery) // it is kept in parts, or without its headers
-		}
-		return r.cfg.keepDead(m, err)
+		m := outbox.Message{ID: cmp.Or(spare, undecodableID(d)), Topic: d.Topic, Payload: d.Body, Headers: r.cfg.undecodableHeaders(d)}
+		return r.cfg.keepDead(m, cmp.Or(d.refused, err))
 	}
+	e.refused = d.refused
 	if e.former != uuid.Nil && e.CreatedAt.After(r.State().Since.Add(time.Hour)) {
 		e.former = uuid.Nil // no older release has seen an event that is this new
 	}
@@ -67,6 +63,10 @@ func undecodableID(d *Delivery) uuid.UUID {
 
 // read decodes a delivery by the first form that it has.
 func (c *Config) read(d *Delivery, spare uuid.UUID) (e event, err error) {
+	d, err = c.chooseBody(d)
+	if err != nil {
+		return e, err
+	}
 	if find(d.Attributes, "specversion") != "" {
 		e.Message, err = cloudevents.FromAttributes(d.Attributes, d.Body)
 		return c.finishEvent(e, d, d.Attributes, err)
@@ -74,7 +74,12 @@ func (c *Config) read(d *Delivery, spare uuid.UUID) (e event, err error) {
 	structured, isEvent := parseEnvelope(d.Body, c.Plain)
 	if isEvent || cloudevents.IsStructured(find(d.Attributes, "datacontenttype")) {
 		e.Message, err = cloudevents.Parse(d.Body)
-		e.Payload = structured.payload(&e.Message)
+		if data := structured["data"]; !isJSON(e.ContentType) && bytes.HasPrefix(data, []byte(`"`)) {
+			if !isUnicode(data) {
+				return e, errors.New("its data is not valid Unicode: have the producer send it as data_base64")
+			}
+			e.Payload = []byte(scalar(data)) // text of another content type travels as a JSON string
+		}
 		return c.finishEvent(e, d, structured.attributes(), err)
 	}
 	if !c.Plain {
@@ -138,12 +143,19 @@ func scalar(value json.RawMessage) (text string) {
 	return text
 }
 
-// payload returns m's payload. An event in JSON form carries text of another content type as a JSON string.
-func (e envelope) payload(m *relay.Message) []byte {
-	if data := e["data"]; !isJSON(m.ContentType) && bytes.HasPrefix(data, []byte(`"`)) {
-		return []byte(scalar(data))
+// replacement matches U+FFFD in a JSON string, escaped or not.
+var replacement = regexp.MustCompile(`\x{fffd}|\\u(?i:fffd)`)
+
+// isUnicode reports whether a JSON string decodes without loss. Package json turns bad bytes and lone surrogates into U+FFFD.
+func isUnicode(quoted []byte) bool {
+	if !utf8.Valid(quoted) {
+		return false
 	}
-	return m.Payload
+	if !bytes.Contains(quoted, []byte(`\u`)) {
+		return true
+	}
+	others := replacement.ReplaceAllLiteral(quoted, []byte(`\u0020`))
+	return !strings.ContainsRune(scalar(others), utf8.RuneError)
 }
 
 // isJSON reports whether an event's data is a JSON value. That of application/x-ndjson, for example, is text.

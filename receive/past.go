@@ -98,8 +98,10 @@ func (s *session) Has(ctx context.Context, d *Delivery) (bool, error) {
 	m := s.r.decode(d, uuid.Nil)[0]
 	// The instance that stored it may have had other settings.
 	plain := Config{Plain: true}
-	ids := []uuid.UUID{m.ID, undecodableID(d)}
-	if e, err := plain.read(d, uuid.Nil); err == nil {
+	ids := []uuid.UUID{m.ID, uuid.NewSHA1(m.ID, nil), undecodableID(d)}
+	anyBody := *d
+	anyBody.BodyField = ""
+	if e, err := plain.read(&anyBody, uuid.Nil); err == nil {
 		ids = append(ids, e.ID, uuid.NewSHA1(e.ID, nil), e.former)
 	}
 	for i, id := range ids {

@@ -81,7 +81,7 @@ type Config struct {
 	// size, and holds its key. The outbox's own limits do not apply. Keep it below the largest statement that the
 	// server accepts, or one message can stop the receiver. Default: 4 MiB.
 	MaxPayload int
-	// Plain accepts messages that are not CloudEvents. NewIDs and the three headers below imply it.
+	// Plain accepts messages that are not CloudEvents. NewIDs, BodyField and the three headers below imply it.
 	Plain bool
 	// IDHeader names the header that holds a plain message's id. Ids must be unique within a topic: the message's
 	// UUID is derived from both. Default: the broker's id or position of the message.
@@ -94,6 +94,9 @@ type Config struct {
 	KeyHeader string
 	// TypeHeader names the header that holds a plain message's type. Default: the type is the topic.
 	TypeHeader string
+	// BodyField names the field that holds the body of another producer's entry in a Redis stream. An entry
+	// with neither this field nor "data" is undecodable. Default: the field "data", or else all fields as a JSON object.
+	BodyField string
 	// WaitForDatabase makes Run wait if the database is slow or away at the start. A wrong password, missing
 	// tables and other wrong settings still end Run at once. Default: false.
 	WaitForDatabase bool
@@ -113,7 +116,7 @@ func (c Config) withDefaults(prefix string) (Config, error) {
 	c.MaxBacklog = cmp.Or(c.MaxBacklog, 100_000)
 	c.MaxPayload = cmp.Or(c.MaxPayload, 4<<20)
 	namesHeader := c.IDHeader != "" || c.KeyHeader != "" || c.TypeHeader != ""
-	c.Plain = c.Plain || c.NewIDs || namesHeader
+	c.Plain = c.Plain || c.NewIDs || namesHeader || c.BodyField != ""
 	if c.Owner == "" {
 		host, _ := os.Hostname() // the owner is unique without it
 		c.Owner = fmt.Sprintf("%.24s-%d-%08x", host, os.Getpid(), rand.Uint32())

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/startup"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // The bounds of the backoff after a failure.
@@ -75,7 +76,8 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 		} else {
 			r.noteFailure(ctx, cmp.Or(err, errors.New("the source has ended")))
 		}
-		if !backoff.Sleep(ctx, backoff.Shared.Delay(failures, minBackoff, maxBackoff)) {
+		delay := backoff.Shared.Delay(failures, minBackoff, maxBackoff)
+		if !backoff.Sleep(ctx, max(delay, relay.AskedDelay(err))) {
 			return nil
 		}
 	}

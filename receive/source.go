@@ -86,4 +86,9 @@ type Delivery struct {
 	ID string
 	// UniqueID says that the attribute id is a UUID that identifies the event on its own, whatever its source.
 	UniqueID bool
+	// BodyField is set if the broker's messages have only fields, so that Config.BodyField may choose among Headers. It names
+	// the field that Body is. It is "*" if Body is a JSON object of all fields, or is nil because they are not all UTF-8.
+	BodyField string
+
+	refused error // the permanent error of a [Middleware]
 }

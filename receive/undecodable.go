@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -22,6 +23,31 @@ type storedDelivery struct {
 	Topic, Key, ID      []byte
 	UniqueID            bool
 	Attributes, Headers [][2][]byte
+	BodyField           string `json:",omitempty"`
+}
+
+// undecodableHeaders returns the headers of an undecodable message. If they include [reserved.Delivery], a requeue decodes it again.
+func (c *Config) undecodableHeaders(d *Delivery) map[string]string {
+	own := asMap(d.Headers)
+	delete(own, reserved.Delivery)
+	if d.refused != nil || len(d.Body) > c.MaxPayload {
+		return own // a requeue would go around the middleware, or find only a part
+	}
+	headers := maps.Clone(own)
+	headers[reserved.Delivery] = marshalDelivery(d)
+	switch {
+	case headersFit(fitHeaders(headers)):
+	case d.BodyField != "": // a field may become the body, so keep the exact copy
+		headers = map[string]string{reserved.Delivery: headers[reserved.Delivery]}
+	default: // the message's own headers must do
+		bare := *d
+		bare.Headers = nil
+		headers[reserved.Delivery] = marshalDelivery(&bare)
+	}
+	if !headersFit(headers) {
+		return own
+	}
+	return headers
 }
 
 // marshalDelivery returns the value of the header [reserved.Delivery].
@@ -32,7 +58,7 @@ func marshalDelivery(d *Delivery) string {
 		}
 		return pairs
 	}
-	encoded, _ := json.Marshal(storedDelivery{[]byte(d.Topic), []byte(d.Key), []byte(d.ID), d.UniqueID, pairs(d.Attributes), pairs(d.Headers)}) //nolint:errchkjson // bytes always encode
+	encoded, _ := json.Marshal(storedDelivery{[]byte(d.Topic), []byte(d.Key), []byte(d.ID), d.UniqueID, pairs(d.Attributes), pairs(d.Headers), d.BodyField}) //nolint:errchkjson // bytes always encode
 	return string(encoded)
 }
 
@@ -48,7 +74,7 @@ func unmarshalDelivery(m *outbox.Parked, headers map[string]string) *Delivery {
 	}
 	d := &Delivery{
 		Attributes: list(k.Attributes), Headers: list(k.Headers), Body: m.Payload,
-		Topic: string(k.Topic), Key: string(k.Key), ID: string(k.ID), UniqueID: k.UniqueID,
+		Topic: string(k.Topic), Key: string(k.Key), ID: string(k.ID), UniqueID: k.UniqueID, BodyField: k.BodyField,
 	}
 	for name, value := range headers {
 		if k.Headers == nil && name != reserved.Reason && name != reserved.Delivery {

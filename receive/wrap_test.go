@@ -3,6 +3,7 @@ package receive_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,8 +12,10 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // count wraps a source as the manual does.
@@ -163,4 +166,66 @@ func TestStoreInsistsThroughAWrapper(t *testing.T) {
 	f.exec("DROP TRIGGER refuse")
 	f.must(<-result)
 	f.wantSteps(2)
+}
+
+// through passes deliveries to the sink through middleware that fails at any batch with the body "bad".
+func (f *fixture) through(failure error, deliveries ...receive.Delivery) error {
+	source := scripted{run: func(ctx context.Context, sink receive.Sink, _ passthrough.Settings) error {
+		return sink.Store(ctx, deliveries)
+	}}
+	return f.call(receive.Wrap(source, func(ctx context.Context, batch []receive.Delivery, next func(context.Context, []receive.Delivery) error) error {
+		if slices.ContainsFunc(batch, func(d receive.Delivery) bool { return string(d.Body) == "bad" }) {
+			return failure
+		}
+		return next(ctx, batch)
+	}).Receive)
+}
+
+func TestMiddlewareRefusesOneMessage(t *testing.T) {
+	cfg := receive.Config{IDHeader: "id"}
+	f := start(t, cfg)
+	plain := func(key, body string) receive.Delivery {
+		return receive.Delivery{Key: key, Headers: pairs("id", body), Body: []byte(body)}
+	}
+	bad := plain("k", "bad")
+	unreadable := receive.Delivery{ID: "1", Body: bad.Body}
+	f.must(f.through(relay.Permanent(errors.New("unknown schema")), plain("k", "1"), bad, plain("k", "held"), unreadable, plain("other", "2")))
+	if got := f.drain(); len(got) != 2 {
+		t.Errorf("got %+v, want the messages 1 and 2", got)
+	}
+	f.must(f.call(func(ctx context.Context, sink receive.Sink) error {
+		has, err := receive.MemoryOf(sink).Has(ctx, &bad)
+		if !has {
+			t.Error("a source would take the refused message for lost")
+		}
+		return err
+	}))
+
+	f = f.requeue(receive.Config{Plain: true})
+	f.wantSteps(0)
+	if dead := f.dead(); len(dead) != 2 || !strings.Contains(dead[0].Reason, "unknown schema") {
+		t.Errorf("got the dead %+v, want two with the middleware's reason", dead)
+	}
+	f = f.restart(cfg)
+	_, err := f.o.Discard(t.Context(), outbox.Filter{All: true, States: []string{outbox.Dead}}, 0)
+	f.must(err)
+	f.store(bad)
+	if got := f.drain(); len(got) != 2 {
+		t.Errorf("got %+v, want the held message and the one that was sent anew", got)
+	}
+}
+
+func TestMiddlewareAsksForADelay(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := start(t, receive.Config{})
+		outage := relay.RetryAfter(relay.Unavailable(errors.New("the registry is busy")), time.Minute)
+		began := time.Now()
+		if err := f.through(outage, receive.Delivery{Body: []byte("bad")}); !errors.Is(err, outage) {
+			t.Fatalf("got %v, want the middleware's error", err)
+		}
+		f.store(step(t, "k", 1))
+		if waited := time.Since(began); waited < time.Minute || f.r.State().Undecodable != 0 {
+			t.Errorf("got %+v after %v, want nothing dead, and a delay of a minute", f.r.State(), waited)
+		}
+	})
 }

@@ -146,7 +146,7 @@ func FromAttributes(attributes []Attribute, body []byte) (relay.Message, error) 
 		case "revision":
 			m.Revision = number(a, 64)
 		case noData:
-			if a.Value == "true" {
+			if a.Value == "true" && len(body) == 0 { // another producer may mean something else by it
 				m.Payload = nil
 			}
 		case "headers":

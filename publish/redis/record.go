@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"slices"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/receive"
@@ -79,19 +81,34 @@ func (r *record) hash() string {
 }
 
 func (r *record) delivery(stream string) receive.Delivery {
-	d := receive.Delivery{Topic: stream, ID: r.id.String() + "/" + r.hash(), Headers: r.fields, Attributes: r.fields}
+	d := receive.Delivery{Topic: stream, ID: r.id.String() + "/" + r.hash(), Headers: r.fields, Attributes: r.fields, BodyField: data}
 	if i := r.index(data); i >= 0 {
 		d.Body, d.Headers = []byte(r.fields[i].Value), slices.Concat(r.fields[:i], r.fields[i+1:])
 		d.Attributes = d.Headers
 	} else if r.index("specversion") < 0 {
-		object := make(map[string]string, len(r.fields))
-		for _, f := range r.fields {
-			object[f.Name] = f.Value
-		}
-		d.Body, _ = json.Marshal(object) //nolint:errchkjson // strings always encode
+		d.Body = r.object()
+		d.BodyField = "*"
 		d.Attributes = []cloudevents.Attribute{{Name: "datacontenttype", Value: "application/json"}}
 	}
 	return d
+}
+
+// object returns the fields as a JSON object, or nil if that would change one. A repeated field is a repeated member.
+func (r *record) object() []byte {
+	byName := func(a, b cloudevents.Attribute) int { return strings.Compare(a.Name, b.Name) }
+	var members []string
+	for _, f := range slices.SortedStableFunc(slices.Values(r.fields), byName) {
+		if !utf8.ValidString(f.Name) || !utf8.ValidString(f.Value) {
+			return nil
+		}
+		members = append(members, quote(f.Name)+":"+quote(f.Value))
+	}
+	return []byte("{" + strings.Join(members, ",") + "}")
+}
+
+func quote(s string) string {
+	quoted, _ := json.Marshal(s) //nolint:errchkjson // strings always encode
+	return string(quoted)
 }
 
 func (r *record) index(field string) int {

@@ -60,7 +60,9 @@
 // would need: the source skips an entry that is gone, and reports the loss.
 //
 // The field "data" is the body, and the other fields are headers. If a plain entry has no such field,
-// its body is a JSON object of its fields. For each stream, an instance holds about 4 MiB of entries. If
+// its body is a JSON object of its fields, which must be UTF-8. receive.Config.BodyField names another field.
+//
+// For each stream, an instance holds about 4 MiB of entries. If
 // entries suddenly grow, it holds up to 32 more.
 //
 // The user needs these permissions, and also +select for a database other than 0, or +cluster|slots and +asking in a cluster:

@@ -238,7 +238,7 @@ func TestSourceReadsFields(t *testing.T) {
 	await.True(t, "a delivery and a report", func() bool { return len(c.deliveries) > 0 && len(c.reports) > 0 })
 	got := <-c.deliveries
 	want := receive.Delivery{
-		Topic: orders, ID: got.ID, Body: []byte(`{"order":"42","tag":"b"}`),
+		Topic: orders, ID: got.ID, Body: []byte(`{"order":"42","tag":"a","tag":"b"}`), BodyField: "*",
 		Attributes: []cloudevents.Attribute{{Name: "datacontenttype", Value: "application/json"}},
 		Headers:    []cloudevents.Attribute{{Name: "order", Value: "42"}, {Name: "tag", Value: "a"}, {Name: "tag", Value: "b"}},
 	}

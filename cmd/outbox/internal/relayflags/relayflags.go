@@ -171,6 +171,7 @@ func (c *Flags) defineReceiver(fs *flag.FlagSet) {
 	fs.StringVar(&r.IDHeader, "id-header", "", "the `header` with a plain message's id, unique in its topic; default: the broker's id or position")
 	fs.BoolVar(&r.NewIDs, "new-ids", false, "give a new id to a plain message that has none, so that a redelivery repeats its effect; implies --plain")
 	fs.StringVar(&r.KeyHeader, "key-header", "", "the `header` with the key of another producer's message; default: the broker's key, or else the event's")
+	fs.StringVar(&r.BodyField, "body-field", "", "the `field` with the body of a plain Redis entry; default: data, or else all fields as JSON")
 	fs.StringVar(&r.TypeHeader, "type-header", "", "the `header` with a plain message's type; default: the type is the topic")
 }
 

@@ -55,7 +55,7 @@ shop file the setting "from"; see outbox config.`,
 	FlagGroups: []cli.FlagGroup{
 		{Title: "Common flags", Names: "from name start"},
 		{Title: "Receiver flags", Names: "max-backlog max-payload owner"},
-		{Title: "Plain message flags", Names: "plain id-header key-header type-header new-ids"},
+		{Title: "Plain message flags", Names: "plain id-header key-header type-header body-field new-ids"},
 	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var c relayflags.Flags
