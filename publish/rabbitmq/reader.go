@@ -114,11 +114,18 @@ func (r *reader) store(ctx context.Context, first amqp.Delivery, more <-chan amq
 
 // watch reports the length of the queue until ctx ends or the server fails.
 func (r *reader) watch(ctx context.Context) error {
+	var warning sync.Once
 	for {
 		answered := make(chan error, 1)
 		go func() {
 			q, err := r.conn.inspect(r.Queue)
 			switch {
+			case r.isOnlyRefused(err):
+				warning.Do(func() {
+					r.Logger.WarnContext(ctx, "the source cannot count the queue, and goes on reading it", "queue", r.Queue, "error", err)
+				})
+				r.sink.Waiting(-1)
+				err = nil
 			case err != nil:
 			case q.Consumers == 0: // the server gives zeros if a quorum queue is slow to answer
 				r.sink.Waiting(-1)
@@ -134,6 +141,11 @@ func (r *reader) watch(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// isOnlyRefused reports whether a request has failed although the connection and the queue are still there.
+func (r *reader) isOnlyRefused(err error) bool {
+	return err != nil && !isCode(err, amqp.NotFound) && !r.conn.amqp.IsClosed()
 }
 
 // await waits for the server's answer. That may be stuck behind messages that do not fit in memory.

@@ -95,6 +95,7 @@ func TestSource(t *testing.T) {
 	b := newBroker(t)
 	var waits sync.WaitGroup
 	waits.Go(func() { t.Run("Readers", func(t *testing.T) { testReaders(t, b) }) })
+	waits.Go(func() { t.Run("RefusedCount", func(t *testing.T) { testRefusedCount(t, b) }) })
 	for name, run := range map[string]func(*testing.T, *broker){
 		"Takeovers":       testTakeovers,
 		"ExistingQueues":  testExistingQueues,
