@@ -68,6 +68,9 @@ type Config struct {
 	// PlainHeaders names the message headers that also become application properties under their own names;
 	// "*" means all. The headers traceparent and tracestate always do.
 	PlainHeaders []string
+	// Properties names the message headers that also set the property of the same name: correlation_id, reply_to,
+	// reply_to_group_id, subject or content_encoding. Default: none.
+	Properties []string
 }
 
 // Publisher publishes to an AMQP 1.0 broker. It is safe for concurrent use. It leaves ordering to the relay.
@@ -105,6 +108,9 @@ type server struct {
 func Connect(servers string, cfg Config, options amqp.ConnOptions) (_ *Publisher, err error) {
 	cfg.Source, err = event.Source(cfg.Source)
 	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	if err := properties.Check(cfg.Properties); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if cfg.Prefix != "" && cfg.Address != nil {

@@ -77,6 +77,9 @@ func (p *Publisher) encode(m *relay.Message) (*amqp.Message, error) {
 			out.ApplicationProperties[h.Name] = h.Value
 		}
 	}
+	if err := properties.Set(out.Properties, p.cfg.Properties, m.Headers); err != nil {
+		return nil, err
+	}
 	if p.tokens != nil {
 		return out, checkProperties(out.ApplicationProperties)
 	}

@@ -84,6 +84,9 @@ func (p *Publisher) encode(m *relay.Message) (*publishing, error) {
 			out.headers += headerOverhead + len(h.Name) + len(h.Value)
 		}
 	}
+	if err := properties.Set(out, p.cfg.Properties, m.Headers); err != nil {
+		return nil, relay.Permanent(fmt.Errorf("rabbitmq publisher: topic %q: %w", m.Topic, err))
+	}
 	if len(m.Type) > maxShortString || len(out.ContentType) > maxShortString {
 		return nil, relay.Permanent(fmt.Errorf("rabbitmq publisher: topic %q: type and content type have %d and %d bytes, AMQP takes %d: shorten them", m.Topic, len(m.Type), len(out.ContentType), maxShortString))
 	}

@@ -149,6 +149,9 @@ type Config struct {
 	// PlainHeaders names the message headers that are also sent under their own names. "*" selects all headers
 	// except those that begin with "x-". CC and BCC are never sent; traceparent and tracestate always are.
 	PlainHeaders []string
+	// Properties names the message headers that also set the property of the same name: correlation_id, reply_to, app_id,
+	// content_encoding, expiration or priority. A value that does not fit fails the message permanently. Default: none.
+	Properties []string
 }
 
 const (
@@ -159,6 +162,9 @@ const (
 func (c Config) withDefaults() (_ Config, err error) {
 	c.Source, err = event.Source(c.Source)
 	if err != nil {
+		return c, fmt.Errorf("rabbitmq publisher: %w", err)
+	}
+	if err := properties.Check(c.Properties); err != nil {
 		return c, fmt.Errorf("rabbitmq publisher: %w", err)
 	}
 	if c.Route == nil {

@@ -3,6 +3,7 @@ package command
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"net/http"
 	"strings"
@@ -33,6 +34,19 @@ func TestRelayToArtemis(t *testing.T) {
 	s.Env["OUTBOX_AMQP1_USER"], s.Env["OUTBOX_AMQP1_PASSWORD"] = artemistest.User, artemistest.Password
 	s.OK("", "relay", "--publish", "amqp1://"+server.Address+"?prefix=shop.", "--until-empty")
 	artemisHolds(t, server, "shop.orders", 6)
+
+	s.OK(`{"topic":"requests","type":"t","data":1,"headers":{"correlation_id":"c-17","reply_to":"replies",`+
+		`"reply_to_group_id":"g","subject":"s","content_encoding":"identity"}}`, "enqueue")
+	s.OK("", "relay", "--until-empty", "--publish", "amqp1://"+server.Address+"?properties=correlation_id,reply_to,reply_to_group_id,subject,content_encoding")
+	requests, err := server.Browse(t.Context(), "requests")
+	if err != nil || len(requests) != 1 {
+		t.Fatalf("got %d requests (%v), want 1", len(requests), err)
+	}
+	sent := requests[0].Properties
+	got, _ := json.Marshal([]any{sent.CorrelationID, sent.ReplyTo, sent.ReplyToGroupID, sent.Subject, sent.ContentEncoding})
+	if want := `["c-17","replies","g","s","identity"]`; string(got) != want {
+		t.Errorf("got the properties %s, want %s", got, want)
+	}
 
 	// The second server wants a client certificate. The server's own will do.
 	ca, config := cmdtest.Authority(t)

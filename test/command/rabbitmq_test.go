@@ -1,6 +1,7 @@
 package command
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -65,9 +66,40 @@ func TestRelayToRabbitMQ(t *testing.T) {
 	if m, err := rabbitmq.Decode(&d); err != nil || m.Topic != "orders" || d.Headers["cloudEvents_source"] != "/shop" {
 		t.Errorf("Decode (error %v) = %+v, want topic orders and source /shop", err, m)
 	}
+	t.Run("Properties", func(t *testing.T) { requestAndReply(t, "amqp://app:hunter2@"+addr, ch) })
 	s.EnqueueKeys("made", 1, "b")
 	r = s.RunUntilSaid("username or password not allowed", "relay", "--publish", "amqp://app:sesame@"+addr)
 	if !strings.Contains(r.Err, "username or password not allowed") || strings.Contains(r.Err, "sesame") || s.Status("dead") != 1 {
 		t.Errorf("want 1 dead message, and the refused login but no password in the log, got %v", r)
+	}
+}
+
+// requestAndReply sends a request to RabbitMQ's own client, and receives its reply.
+func requestAndReply(t *testing.T, url string, ch *amqp.Channel) {
+	for _, queue := range []string{"requests", "replies"} {
+		if _, err := ch.QueueDeclare(queue, true, false, false, false, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := cmdtest.Migrated(t)
+	s.OK(`{"topic":"requests","type":"t","data":1,"headers":{"correlation_id":"c-17","reply_to":"replies",`+
+		`"app_id":"shop","content_encoding":"identity","expiration":"4294967295","priority":"3"}}`, "enqueue")
+	s.OK("", "relay", "--until-empty", "--publish", url+"?properties=correlation_id,reply_to,app_id,content_encoding,expiration,priority")
+	d, _, err := ch.Get("requests", true)
+	got := fmt.Sprint([]any{d.CorrelationId, d.ReplyTo, d.AppId, d.ContentEncoding, d.Expiration, d.Priority})
+	if want := "[c-17 replies shop identity 4294967295 3]"; err != nil || got != want {
+		t.Fatalf("got the properties %s (%v), want %s", got, err, want)
+	}
+
+	reply := amqp.Publishing{MessageId: "1", CorrelationId: d.CorrelationId, ReplyTo: "requests"}
+	if err := ch.PublishWithContext(t.Context(), "", d.ReplyTo, false, false, reply); err != nil {
+		t.Fatal(err)
+	}
+	s = cmdtest.Migrated(t)
+	receiver := s.Go("receive", "--plain", "--from", url+"?queue=replies&single_instance=true")
+	receiver.Await("the reply", func() bool { return s.Status("ready") == 1 })
+	receiver.Stop()
+	if h := delivered(t, s).Headers; h["correlation_id"] != "c-17" || h["reply_to"] != "requests" {
+		t.Errorf("got the headers %v, want the reply's properties", h)
 	}
 }

@@ -18,7 +18,7 @@ also amqp1s://; accepted when the broker says so`},
 
 var amqp1Names = optionNames{
 	connection: "ca cert key password_file sasl vhost",
-	publisher:  "address missing_grace multicast plain_headers prefix",
+	publisher:  "address missing_grace multicast plain_headers prefix properties",
 }
 
 // openAMQP1 returns an AMQP 1.0 publisher. docs/publishers/amqp1.md lists the options.
@@ -41,7 +41,10 @@ func openAMQP1(b *brokerURL, source string) (relay.Publisher, error) {
 
 // amqp1Config reads the options that amqp1:// and servicebus:// share.
 func amqp1Config(b *brokerURL, source string) amqp1.Config {
-	cfg := amqp1.Config{Source: source, Prefix: b.options["prefix"], PlainHeaders: b.list("plain_headers"), MissingGrace: b.duration("missing_grace")}
+	cfg := amqp1.Config{
+		Source: source, Prefix: b.options["prefix"], MissingGrace: b.duration("missing_grace"),
+		PlainHeaders: b.list("plain_headers"), Properties: b.list("properties"),
+	}
 	if b.has("address") {
 		cfg.Address = b.destination("address")
 	}

@@ -31,7 +31,7 @@ func rabbitDestination(path string, options url.Values, topic string) string {
 
 var rabbitNames = optionNames{
 	connection: "ca cert key password_file sasl token_file",
-	publisher:  "allow_unrouted channels create exchange max_bytes missing_grace plain_headers prefix routing_key",
+	publisher:  "allow_unrouted channels create exchange max_bytes missing_grace plain_headers prefix properties routing_key",
 	source:     "exchange queue routing_keys single_instance",
 }
 
@@ -42,7 +42,7 @@ func openRabbitMQ(b *brokerURL, source string) (relay.Publisher, error) {
 	cfg := rabbitmq.Config{
 		Source: source, PlainHeaders: b.list("plain_headers"), MissingGrace: b.duration("missing_grace"),
 		CreateQueues: b.boolean("create", false), Channels: b.number("channels"), MaxBytes: b.number("max_bytes"),
-		AllowUnrouted: b.boolean("allow_unrouted", false),
+		AllowUnrouted: b.boolean("allow_unrouted", false), Properties: b.list("properties"),
 		Route: func(topic string) (string, string) {
 			if key == nil {
 				return exchange, topic

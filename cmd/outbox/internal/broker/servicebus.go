@@ -26,7 +26,7 @@ the service says so`},
 
 var serviceBusNames = optionNames{
 	connection: "ca connection_string_file password_file",
-	publisher:  "address missing_grace plain_headers prefix",
+	publisher:  "address missing_grace plain_headers prefix properties",
 }
 
 const (
