@@ -102,7 +102,9 @@ func (s *Source) String() string {
 
 // StartingAt implements [receive.Starter].
 func (s *Source) StartingAt(t time.Time) receive.Source {
-	return &Source{cfg: s.cfg, brokers: s.brokers, commits: new(commitHealth), options: s.options, start: max(0, t.UnixMilli())}
+	later := s.with(passthrough.Settings{Start: t})
+	later.commits = new(commitHealth)
+	return later
 }
 
 // with returns a copy of s with the settings.

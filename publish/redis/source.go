@@ -110,9 +110,7 @@ func (s *Source) String() string {
 
 // StartingAt implements [receive.Starter].
 func (s *Source) StartingAt(t time.Time) receive.Source {
-	later := *s
-	later.start = t
-	return &later
+	return s.with(passthrough.Settings{Start: t})
 }
 
 // with returns a copy of s with the settings.
