@@ -1,6 +1,7 @@
 package sqs_test
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,6 +22,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/publish/sqs"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -158,24 +161,36 @@ func (c slowConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+// answerSlowly accepts one message, with a delay before the answer's body.
+func answerSlowly(conn net.Conn) {
+	defer conn.Close()
+	r, err := http.ReadRequest(bufio.NewReader(conn))
+	if err != nil {
+		return
+	}
+	_, _ = io.Copy(io.Discard, r.Body)
+	_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n")
+	time.Sleep(200 * time.Millisecond)
+	_, _ = io.WriteString(conn, `{"Successful":[{"Id":"0"}]}`)
+}
+
 func TestAnswerBeforeWriteReturns(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		_ = http.NewResponseController(w).Flush()
-		time.Sleep(200 * time.Millisecond)
-		_, _ = io.WriteString(w, `{"Successful":[{"Id":"0"}]}`)
-	}))
-	defer server.Close()
 	config := serve(t, acceptAll)
-	config.BaseEndpoint, config.HTTPClient = &server.URL, awshttp.NewBuildableClient().WithTransportOptions(func(transport *http.Transport) {
-		transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, network, address)
-			return slowConn{conn}, err
+	bubble.Test(t, func(t *testing.T) {
+		var server sync.WaitGroup
+		defer server.Wait()
+		config.HTTPClient = awshttp.NewBuildableClient().WithTransportOptions(func(transport *http.Transport) {
+			transport.WriteBufferSize = 1 // so that the body is written before its end is read
+			transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
+				ours, theirs := net.Pipe()
+				server.Go(func() { answerSlowly(theirs) })
+				return slowConn{ours}, nil
+			}
+		})
+		if err := open(t, config, sqs.Config{}).Publish(t.Context(), to("orders"))[0]; err != nil {
+			t.Error(err)
 		}
 	})
-	if err := open(t, config, sqs.Config{}).Publish(t.Context(), to("orders"))[0]; err != nil {
-		t.Error(err)
-	}
 }
 
 func TestBadEntryFailsAlone(t *testing.T) {
