@@ -81,7 +81,7 @@ func TestOptionsAreRefused(t *testing.T) {
 		"kafka://u:hunter2%zz@h":               "percent-encode them",
 		"kafka://u:hunter2@h:port":             "kafka publisher",
 		"kafka://h,,g":                         "address is empty",
-		"kafka://h/?hunter=2":                  `option "hunter" is unknown: use ca, cert`,
+		"kafka://h/?hunter=2":                  `option "hunter" is unknown: use base64_keys, ca, cert`,
 		"kafka://h/?clients=hunter2":           "option clients: give a number above 0",
 		"kafka://h/?max_bytes=1":               "max bytes is 1",
 		"kafka://h/?create=hunter2":            "option create: give true or false",

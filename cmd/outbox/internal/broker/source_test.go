@@ -21,7 +21,7 @@ func TestSourcesAreRefused(t *testing.T) {
 		"nats://h?stream=S&prefix=hunter2": `option "prefix" is only for publishers`,
 		"tls://h?stream=S&ca=/no/ca":       "/no/ca",
 		"kafka://u:hunter2@h":              "?topics=orders",
-		"kafka://h?topic=a":                `option "topic" is only for publishers: use ca, cert, group`,
+		"kafka://h?topic=a":                `option "topic" is only for publishers: use base64_keys, ca, cert, group`,
 		"kafka://u:1?hunter2=1@h":          "percent-encode them",
 		"amqp://h?routing_keys=a":          "name the exchange",
 		"amqp://h?single_instance=maybe":   "option single_instance: give true or false",
