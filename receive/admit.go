@@ -47,6 +47,7 @@ func (r *Receiver) admit(in event) []message {
 		return c.keepDead(m, errLoop)
 	case in.refused != nil:
 		err = in.refused
+		delete(m.Headers, reserved.Delivery) // a requeue must not go around the middleware
 	case len(m.Payload) > c.MaxPayload:
 		err = fmt.Errorf("message %s has %d bytes, the limit is %d: raise the receiver's max payload; if you then replay the message, it follows newer ones of its key", m.ID, len(m.Payload), c.MaxPayload)
 	case !headersFit(m.Headers):

@@ -185,7 +185,7 @@ func TestMiddlewareRefusesOneMessage(t *testing.T) {
 	cfg := receive.Config{IDHeader: "id"}
 	f := start(t, cfg)
 	plain := func(key, body string) receive.Delivery {
-		return receive.Delivery{Key: key, Headers: pairs("id", body), Body: []byte(body)}
+		return receive.Delivery{Key: key, Headers: pairs("id", body, "outbox-delivery", "{}"), Body: []byte(body)}
 	}
 	bad := plain("k", "bad")
 	unreadable := receive.Delivery{ID: "1", Body: bad.Body}
