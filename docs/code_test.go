@@ -19,6 +19,7 @@ func TestPagesQuoteTestedCode(t *testing.T) {
 		"embedding.md":  {"embedding_test.go", "../examples/embedding/orders.go"},
 		"middleware.md": {"../relay/example_wrap_test.go", "../receive/wrap_test.go"},
 		"handlers.md":   {"../examples/handlers/*.go"},
+		"codecs.md":     {"../examples/codecs/*.go"},
 	} {
 		tested := oneLine(sources(t, patterns))
 		quotes := slices.DeleteFunc(blocks(document(t, page), "go"), isProgram)
