@@ -33,7 +33,7 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 	for q.Len() > 0 {
 		it := q.Front()
 		switch {
-		case h.closed() && it.Part != 0: // or the lane's next owner would form the same batch
+		case h.closed() && it.Part != 0 && !isConflict(it.Err): // or the lane's next owner would form the same batch
 			d.park(h, q.Pop(), it.Err, 0)
 		case h.closed() && it.Marked(): // or the lane's next owner would suspect it
 			d.park(h, q.Pop(), errUnreleased, 0)

@@ -53,27 +53,26 @@ func (d *driver) refillBatch(h *hold, q *window.Queue) {
 	h.reader.keysFreed()
 }
 
-// takeBatch takes the messages for a handler's next call, from all topics. Ignored messages that follow
-// them in their keys go along, and count only toward allowed. A message that has failed before goes alone.
+// takeBatch takes the messages for a handler's next call, from all topics. It takes one key after the other, which
+// leaves keys for further calls. Ignored messages go along with their keys, and count only toward allowed.
 func (d *driver) takeBatch(h *hold, q *window.Queue, allowed int) []*window.Item {
 	first := q.Front()
-	size := min(d.batchSize(h, q), allowed)
-	fits := func(it *window.Item) bool { return it.Flow == q.Flow && d.mayJoin(it, first) }
-	if size <= 1 || !fits(first) {
+	room := d.batchSize(h, q)
+	if room <= 1 || !d.mayJoin(first, first) {
 		return q.Take(1)
 	}
-	items := q.TakeWhile(size, fits)
-	for _, other := range h.window.Queues() {
-		items = append(items, other.TakeWhile(size-len(items), fits)...)
-	}
-	room := size - len(items)
-	return window.Follow(items, allowed, func(it *window.Item) bool {
-		if room > 0 && fits(it) {
+	admit := func(it *window.Item) bool {
+		switch {
+		case !d.mayJoin(it, first):
+			return false
+		case it.Flow == q.Flow && room > 0:
 			room--
 			return true
+		default:
+			return it.Flow.Class.Ignored() && !it.Head()
 		}
-		return it.Flow.Class.Ignored() && d.mayJoin(it, first)
-	})
+	}
+	return h.window.TakeKeys(q, allowed, admit)
 }
 
 // batchSize returns the most messages for a queue's next call. Messages share a transaction only if they would wait otherwise.
@@ -86,7 +85,7 @@ func (d *driver) batchSize(h *hold, q *window.Queue) int {
 	return c.BatchSize(d.now)
 }
 
-// mayJoin reports whether a message may be in one batch with first, apart from its type.
+// mayJoin reports whether a message may be in one batch with first, apart from its type. One that has failed before goes alone.
 func (d *driver) mayJoin(it, first *window.Item) bool {
 	sameRules := it.Kind == first.Kind && it.Gate == first.Gate
 	if !sameRules || it.Part != first.Part || d.expired(it) {
@@ -121,11 +120,10 @@ func (c *call) ownItems() int {
 // goesSingly reports whether a batch has failed, and halving it would cost too much. Halves
 // would meet the same locks or timeout, and those of a shared transaction would repeat outside calls.
 func (c *call) goesSingly(err error) bool {
-	split, ok := errors.AsType[*handling.SplitError](err)
-	if !ok || interrupted(err) {
+	if !isSplit(err) || interrupted(err) {
 		return false
 	}
-	return split.Conflict || errors.Is(err, errPublishTimeout) || c.Flow.Class.SharesTx()
+	return isConflict(err) || errors.Is(err, errPublishTimeout) || c.Flow.Class.SharesTx()
 }
 
 // shouldSplit reports whether err asks to split a batch. One that timed out or was interrupted leaves the window instead.
@@ -148,4 +146,10 @@ func (d *driver) split(c *call, err error) {
 func isSplit(err error) bool {
 	_, ok := errors.AsType[*handling.SplitError](err)
 	return ok
+}
+
+// isConflict reports whether other transactions, and none of its messages, made a batch fail.
+func isConflict(err error) bool {
+	split, ok := errors.AsType[*handling.SplitError](err)
+	return ok && split.Conflict
 }

@@ -12,6 +12,7 @@ import (
 //
 //   - its lane may not read, or has had no sign of it (shouldRead);
 //   - the broker seems unreachable, and the lane has tried one batch (wantsReady);
+//   - the lane's handlers have enough to do (worksThrough);
 //   - the lane's window has no room (makeRoom);
 //   - the other windows fill the relay's budget of messages (startRound, startSingle);
 //   - its lane has little traffic, and the last round is still under way (read);
@@ -46,7 +47,7 @@ func (d *driver) read() {
 	// A read under way may give its part of the budget back.
 	d.outOfBudget = !allStarted && !d.anyReading()
 	if d.outOfBudget {
-		d.reclaim(share.Part(2))
+		d.reclaim(share)
 	}
 }
 
@@ -77,7 +78,7 @@ func (d *driver) wantsReady(h *hold) bool {
 	if h.reader.hadRows() && d.awaitsProbe() { // further messages would only be parked
 		return false
 	}
-	return h.reader.ready.wanted() && d.reachedOrSetTimer(h.reader.readyAt)
+	return h.reader.ready.wanted() && !d.worksThrough(h) && d.reachedOrSetTimer(h.reader.readyAt)
 }
 
 // wantsDue is like wantsReady for due messages. A read that found nothing, or skipped classes, delays the next.
@@ -209,10 +210,14 @@ func (d *driver) makeRoom(h *hold, share window.Load) bool {
 }
 
 // reclaim trims the windows of lanes with slow calls, so that other lanes have room to read.
-func (d *driver) reclaim(most window.Load) {
+func (d *driver) reclaim(share window.Load) {
 	for _, h := range d.holds {
 		if h.window.Waiting == 0 || !d.reachedOrSetTimer(h.reader.lastRows.Add(callWait)) {
 			continue
+		}
+		most := share.Part(2)
+		if d.worksThrough(h) {
+			most = share
 		}
 		trimmed := h.trim(most, window.Ready, window.Retry, window.Suspect)
 		if trimmed {

@@ -56,6 +56,9 @@ func (d *driver) mustSettleNow(h *hold) bool {
 	if h.window.Waiting == 0 && (readWaits || releaseWaits) {
 		return true
 	}
+	if d.worksThrough(h) && !d.outOfBudget {
+		return false
+	}
 	// Some calls have not ended. Wait a little for them, so that one settle serves all.
 	if d.outOfBudget && d.reachedOrSetTimer(h.outcomeAt.Add(callWait)) {
 		return true

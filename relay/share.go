@@ -217,6 +217,9 @@ func (d *driver) turnAllowsCall(h *hold, c *class.Class) bool {
 
 // finishesBatch reports whether the lane has messages that it read a moment ago. They may go after its turn.
 func (d *driver) finishesBatch(h *hold) bool {
+	if d.alone() && d.worksThrough(h) {
+		return true
+	}
 	return h.window.Waiting > 0 && !d.reachedOrSetTimer(h.reader.lastRows.Add(class.Quick))
 }
 

@@ -52,11 +52,11 @@ func (c *Class) Handled(now, began time.Time, n int) {
 // FallBack gives the handler single messages for a while, because a batch has lost the time since it began.
 func (c *Class) FallBack(now, began time.Time) {
 	b := &c.batching
-	lost := now.Sub(began)
+	lost := max(now.Sub(began), Quick) // even a quick failure rolls back work, and may close connections
 	worked := began.Sub(b.singlyUntil)
 	switch {
 	case worked < 0: // the batch is older than the last fallback
-	case worked > fallbackFactor*max(lost, Quick):
+	case worked > fallbackFactor*lost:
 		b.factor = fallbackFactor
 	default:
 		b.factor = min(fallbackFactor*b.factor, maxFallbackFactor)

@@ -139,9 +139,24 @@ func Follow(taken []*Item, most int, ok func(*Item) bool) []*Item {
 			taken = append(taken, it)
 		}
 	}
-	slices.SortFunc(taken, func(a, b *Item) int { return a.order - b.order })
+	slices.SortFunc(taken, byOrder)
 	return taken
 }
+
+// TakeKeys takes up to most items from first, and then from the other queues. It follows each key before it takes the
+// next, and takes each item that admit accepts. The result is in the order in which the items were read.
+func (w *Window) TakeKeys(first *Queue, most int, admit func(*Item) bool) (taken []*Item) {
+	for _, q := range slices.Concat([]*Queue{first}, w.queues) {
+		for q.Len() > 0 && len(taken) < most && admit(q.Front()) {
+			key := Follow(q.Take(1), most-len(taken), admit)
+			taken = append(taken, key...)
+		}
+	}
+	slices.SortFunc(taken, byOrder)
+	return taken
+}
+
+func byOrder(a, b *Item) int { return a.order - b.order }
 
 // Return puts a taken item back, unless it already has an outcome.
 func (w *Window) Return(it *Item) {

@@ -1,0 +1,119 @@
+package relay_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// steadyHandler is a handler whose calls take about the same time.
+type steadyHandler struct {
+	rules   handling.Rules
+	took    time.Duration
+	fault   func(context.Context) error // runs for each batch
+	handled atomic.Int64
+}
+
+func (h *steadyHandler) Classify(_, messageType string) relay.Class {
+	return relay.Class{Name: messageType, CountsTimeouts: true, Rules: &h.rules}
+}
+
+func (h *steadyHandler) Publish(ctx context.Context, messages []relay.Message) []error {
+	if len(messages) > 1 && h.fault != nil {
+		if err := h.fault(ctx); err != nil {
+			return slices.Repeat([]error{err}, len(messages))
+		}
+	}
+	time.Sleep(h.took + time.Duration(messages[0].Seq%10)*h.took/20)
+	h.handled.Add(int64(len(messages)))
+	return nil
+}
+
+// overKeys returns n messages whose keys take turns.
+func overKeys(n, keys int) []outbox.Message {
+	messages := make([]outbox.Message, n)
+	for i := range messages {
+		messages[i].Key = fmt.Sprint(i % keys)
+	}
+	return messages
+}
+
+func TestHandlersBacklogIsReadOnce(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
+	const n = 16000
+	for batch, took := range map[int]time.Duration{1: 5 * time.Millisecond, 32: 80 * time.Millisecond} {
+		listed(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			m.enqueue(t, o, overKeys(n, 1000)...)
+			var queries atomic.Int64
+			m.Around = func(_ context.Context, op string, _ int, do func() error) error {
+				if op == "ready" || op == "round" || strings.HasPrefix(op, "settle") {
+					queries.Add(1)
+				}
+				time.Sleep(5 * time.Millisecond)
+				return do()
+			}
+			drain(t, o, &steadyHandler{rules: handling.Rules{Batch: batch}, took: took}, sixteen)
+			if m.RowsRead > n+n/4 || queries.Load() > n/50 {
+				t.Errorf("batches of %d: %d messages took %d rows, and %d reads and settles", batch, n, m.RowsRead, queries.Load())
+			}
+		})
+	}
+}
+
+func TestOnlyHandlersBacklogStaysReady(t *testing.T) {
+	for _, rules := range []handling.Rules{{Only: true, Batch: 10}, {Only: true, Calls: 1}} {
+		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			m.enqueue(t, o, overKeys(3000, 3000)...)
+			h := &steadyHandler{rules: rules, took: 2 * time.Second}
+			stop := run(t, o, h, sixteen)
+			time.Sleep(10 * time.Second)
+			stop()
+			if len(m.ParkedRows) > 0 || h.handled.Load() == 0 {
+				t.Errorf("%+v: %d messages are handled and %d parked, want none parked", rules, h.handled.Load(), len(m.ParkedRows))
+			}
+		})
+	}
+}
+
+// While all batches fail, a batch handler keeps up with a single one. Once they work, it is faster again.
+func TestFailingBatchesFallBackAndRecover(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
+	for name, fault := range map[string]func(context.Context) error{
+		"deadlock": func(context.Context) error {
+			time.Sleep(time.Second)
+			return &handling.SplitError{Conflict: true}
+		},
+		"timeout": func(ctx context.Context) error { return hang(ctx, relay.Message{}) },
+	} {
+		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			const n = 12000
+			m.enqueue(t, o, overKeys(n, n)...)
+			cured := time.Now().Add(time.Minute)
+			h := &steadyHandler{rules: handling.Rules{Only: true, Batch: 10, Calls: 4, Timeout: 1500 * time.Millisecond}, took: 100 * time.Millisecond}
+			h.fault = func(ctx context.Context) error {
+				if time.Now().Before(cured) {
+					return fault(ctx)
+				}
+				return nil
+			}
+			defer run(t, o, h, sixteen)()
+			time.Sleep(time.Minute)
+			if got := h.handled.Load(); got < 1600 {
+				t.Errorf("%s: %d messages are handled in a minute, where a single handler takes 1,950", name, got)
+			}
+			time.Sleep(2 * time.Minute)
+			if got := h.handled.Load(); got != n {
+				t.Errorf("%s: %d of %d messages are handled two minutes after the fault", name, got, n)
+			}
+		})
+	}
+}
