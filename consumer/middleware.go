@@ -42,11 +42,11 @@ func (c *Consumer) attempt(ctx context.Context, messages ...relay.Message) error
 	// nest runs the middleware of message i around that of the next. The innermost call applies them all.
 	nest = func(i int) error {
 		next := func(ctx context.Context) (_ Outcome, err error) {
-			contexts[i] = ctx
+			contexts[i] = ctx //nolint:fatcontext // it is passed on, not nested
 			if i+1 < len(messages) {
 				err = nest(i + 1)
 			} else {
-				outcomes, failure = c.apply(contexts, messages)
+				outcomes, failure = c.apply(contexts, messages) //nolint:contextcheck // ctx is among them
 				err = failure
 			}
 			if err != nil || outcomes == nil {

@@ -61,7 +61,10 @@ func (c *Consumer) handleUnknown(ctx context.Context, m *relay.Message) error {
 func (c *Consumer) expectsReceipt(m *relay.Message) bool {
 	replayed := m.Replay != 0 || m.Headers[reserved.ReplayOf] != ""
 	received := m.Headers[reserved.Via] != ""
-	return c.cfg.Source != nil && !replayed && !received && !mayBePurged(m.CreatedAt)
+	if replayed || received {
+		return false
+	}
+	return c.cfg.Source != nil && !mayBePurged(m.CreatedAt)
 }
 
 // missingReceiptError returns the error for a message that had no receipt. The database may have lost both, and may have

@@ -116,7 +116,8 @@ func (c Config) withDefaults(prefix string) (Config, error) {
 	c.MaxBacklog = cmp.Or(c.MaxBacklog, 100_000)
 	c.MaxPayload = cmp.Or(c.MaxPayload, 4<<20)
 	namesHeader := c.IDHeader != "" || c.KeyHeader != "" || c.TypeHeader != ""
-	c.Plain = c.Plain || c.NewIDs || namesHeader || c.BodyField != ""
+	namesPart := namesHeader || c.BodyField != ""
+	c.Plain = c.Plain || c.NewIDs || namesPart
 	if c.Owner == "" {
 		host, _ := os.Hostname() // the owner is unique without it
 		c.Owner = fmt.Sprintf("%.24s-%d-%08x", host, os.Getpid(), rand.Uint32())

@@ -36,7 +36,8 @@ const refillAfter = 50 * time.Millisecond
 // refillBatch takes a waiting batch out of the window if reads have skipped newer messages of
 // its keys. The next read gets them all. The wait goes on, since it counts from a message's age.
 func (d *driver) refillBatch(h *hold, q *window.Queue) {
-	if !h.reader.skipped || h.reader.running() || q.Len() == 0 || !d.awaitsBatch(h, q) {
+	mayHaveMore := h.reader.skipped && !h.reader.running()
+	if !mayHaveMore || q.Len() == 0 || !d.awaitsBatch(h, q) {
 		return
 	}
 	first := q.Front()

@@ -10,7 +10,10 @@ const fewRows = 16
 
 // worksThrough reports whether a lane's handlers should finish its window before the lane settles and reads again.
 func (d *driver) worksThrough(h *hold) bool {
-	if !h.handles || h.window.Waiting == 0 || h.closed() || d.ending || d.hasSlowCall(h) {
+	if !h.handles || h.window.Waiting == 0 {
+		return false
+	}
+	if h.closed() || d.ending || d.hasSlowCall(h) {
 		return false
 	}
 	busy := d.relay.classes.Busy()
