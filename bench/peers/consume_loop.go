@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"hash/crc32"
@@ -44,15 +45,7 @@ func (t *consumerTrial) applyOnce(ctx context.Context, pool wsql.Beginner, b *tr
 
 // inPlainTx runs f in a transaction with the server's defaults.
 func inPlainTx(ctx context.Context, pool wsql.Beginner, f func(wsql.Tx) error) error {
-	tx, err := pool.BeginTx(ctx, nil) // Watermill's adapter for pgx takes empty options to mean SERIALIZABLE
-	if err != nil {
-		return err
-	}
-	if err := f(tx); err != nil {
-		_ = tx.Rollback() // the first error counts
-		return err
-	}
-	return tx.Commit()
+	return trial.InTx(ctx, pool.BeginTx, sql.TxOptions{}, f)
 }
 
 // consumeLoop returns a hand-written consumer with n durables. Each has at most one unacknowledged message,

@@ -78,7 +78,11 @@ func InTx[T interface {
 	Commit() error
 	Rollback() error
 }](ctx context.Context, begin func(context.Context, *sql.TxOptions) (T, error), opts sql.TxOptions, f func(tx T) error) error {
-	tx, err := begin(ctx, &opts)
+	given := &opts
+	if opts == (sql.TxOptions{}) {
+		given = nil // Watermill's adapter for pgx takes empty options to mean SERIALIZABLE
+	}
+	tx, err := begin(ctx, given)
 	if err != nil {
 		return err
 	}
