@@ -278,7 +278,7 @@ func (l *Log) message(m Message) []any {
 }
 
 // correlations are the headers that link the logs of several programs.
-var correlations = []string{"traceparent", "correlation-id", "correlationid", "x-correlation-id"}
+var correlations = []string{"traceparent", "correlation-id", "correlation_id", "correlationid", "x-correlation-id"}
 
 // named returns whether a breaker belongs to a "topic" or a "destination", and a log attribute with its name, if any.
 func named(destination, topic, class string) (what string, args []any) {

@@ -19,7 +19,7 @@ func EncodeKey[T any](codec outbox.Codec[*T], key T) (string, error) {
 func DecodeKey[T any](codec outbox.Codec[*T], text string) (*T, error) {
 	binary, err := base64.StdEncoding.DecodeString(text)
 	if err != nil || len(binary) == 0 {
-		return nil, consumer.Permanent(errors.New("the key is missing, too long or not in base64"))
+		return nil, consumer.Permanent(errors.New("the key is missing, too long or not in base64: check SourceConfig.Base64Keys"))
 	}
 	key, err := codec.Decode(binary)
 	if relay.IsUnavailable(err) {
