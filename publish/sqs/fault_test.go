@@ -3,6 +3,7 @@ package sqs_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -124,4 +125,61 @@ func TestSourceOutlastsThrottling(t *testing.T) {
 
 func TestLateMessageIsRecalled(t *testing.T) {
 	suite.Recalls(t, open(t, direct(acceptAll).config(), sqs.Config{}), "orders")
+}
+
+func TestEncodingEndsWithTheContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	encoded := 0
+	p := open(t, direct(acceptAll).config(), sqs.Config{Queue: func(topic string) string {
+		encoded++
+		cancel()
+		return topic
+	}})
+	for _, err := range p.Publish(ctx, to("a", "b", "c")) {
+		if outcome(err) != "again" || !errors.Is(err, context.Canceled) {
+			t.Errorf("got %s: %v, want the context's error", outcome(err), err)
+		}
+	}
+	if encoded != 1 {
+		t.Errorf("%d messages were encoded, want 1", encoded)
+	}
+}
+
+func TestCallDoesNotWaitForABusySDK(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		busyUntil := time.Now().Add(time.Minute)
+		busy := direct(func(r request) (int, string) {
+			time.Sleep(time.Until(busyUntil))
+			return acceptAll(r)
+		})
+		p := open(t, busy.config(), sqs.Config{})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		began := time.Now()
+		err := p.Publish(ctx, to("orders"))[0]
+		if took := time.Since(began); took >= 2*time.Second || outcome(err) != "again" {
+			t.Errorf("got %s after %v: %v, want a failure soon after the timeout", outcome(err), took, err)
+		}
+		if err := p.Publish(t.Context(), to("orders"))[0]; err != nil {
+			t.Errorf("the next call has failed: %v", err)
+		}
+	})
+}
+
+func TestHangingLoginIsAnOutage(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		config := direct(acceptAll).config()
+		config.Credentials = aws.CredentialsProviderFunc(func(ctx context.Context) (aws.Credentials, error) {
+			<-ctx.Done()
+			time.Sleep(time.Millisecond)
+			return aws.Credentials{}, ctx.Err()
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := open(t, config, sqs.Config{}).Publish(ctx, to("orders"))[0]
+		if outcome(err) != "outage" {
+			t.Errorf("got %s: %v, want an outage", outcome(err), err)
+		}
+	})
 }

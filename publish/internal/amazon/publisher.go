@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
@@ -19,6 +20,9 @@ import (
 
 // parallel lets a relay's default call of 500 messages take one round trip.
 const parallel = 50
+
+// abandonAfter is how long a request may outlast its context. That lets the SDK say what it was waiting for, such as a login.
+const abandonAfter = 200 * time.Millisecond
 
 // A Publisher is the part of a publisher that SQS and SNS share. A destination is a queue or an SNS topic.
 type Publisher struct {
@@ -69,6 +73,9 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 	call := waves.NewCall(p.Name, p.Closed, messages)
 	entries, destinations := make([]Entry, len(messages)), make([]string, len(messages))
 	for i := range messages {
+		if ctx.Err() != nil {
+			break // encoding takes long, and nothing will be sent
+		}
 		m := &messages[i]
 		var err error
 		destinations[i], err = p.destination(ctx, m.Prefix+m.Topic)
@@ -99,7 +106,7 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 			for n, i := range request {
 				batch[n] = &entries[i]
 			}
-			outcomes, err := p.Send(ctx, destination, batch)
+			outcomes, err := p.sendOrAbandon(ctx, destination, batch)
 			if err != nil {
 				return p.judge(ctx, topic, destination, Classify(err))
 			}
@@ -112,6 +119,29 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 			return nil
 		},
 	})
+}
+
+// sendOrAbandon calls Send, and returns soon after ctx ends. The SDK ignores ctx while it encodes
+// and signs a request, which can take seconds for a large call on a busy machine.
+func (p *Publisher) sendOrAbandon(ctx context.Context, destination string, entries []*Entry) (map[string]*Failure, error) {
+	var outcomes map[string]*Failure
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		outcomes, err = p.Send(ctx, destination, entries)
+	}()
+	select {
+	case <-done:
+		return outcomes, err
+	case <-ctx.Done():
+	}
+	select {
+	case <-done:
+		return outcomes, err
+	case <-time.After(abandonAfter):
+		return nil, ctx.Err()
+	}
 }
 
 // destination returns a topic's destination. It warns if two names differ only in characters that AWS forbids.
