@@ -119,7 +119,7 @@ func (s *store) readLanes(ctx context.Context, db dialect.DB, r dialect.Round, l
 // fewSkipped is the most skipped rows that are cheaper to read and discard than to exclude in SQL.
 const fewSkipped = 8
 
-// readLane reads a single lane, as after a wake-up. Its statement starts 20% faster than that of readLanes.
+// readLane reads a single lane, as after a wake-up. Its statement starts a little faster than that of readLanes.
 func (s *store) readLane(ctx context.Context, db dialect.DB, r dialect.Round, limit int) ([]dialect.Row, error) {
 	lane, floor, most := r.Lanes[0], int64(0), limit+len(r.Skip)
 	if lane < len(r.Floors.Lanes) {
