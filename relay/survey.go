@@ -56,17 +56,26 @@ func (d *driver) surveyDue() bool {
 // A shelfSet says which shelves a survey reads.
 type shelfSet [dialect.MaxShelves]bool
 
-// fullSurvey returns the plan of a survey after the rules have changed: every shelf that they do not close.
-func fullSurvey(rules []control.Rule, now time.Time) *shelfSet {
+// shelvesWhere returns the plan that reads the wanted shelves.
+func shelvesWhere(wanted func(shelf int) bool) *shelfSet {
 	var plan shelfSet
 	for shelf := range plan {
-		plan[shelf] = shelf == 0 || !slices.ContainsFunc(rules, func(r control.Rule) bool { return r.Shelf == shelf && r.Paused(now) })
+		plan[shelf] = wanted(shelf)
 	}
+	plan[0] = true // this query shows whether any shelf has messages
 	return &plan
+}
+
+// fullSurvey returns the plan for new rules, which the gates do not know yet: every shelf that they do not close.
+func fullSurvey(rules []control.Rule, now time.Time) *shelfSet {
+	return shelvesWhere(func(shelf int) bool {
+		return !slices.ContainsFunc(rules, func(r control.Rule) bool { return r.Shelf == shelf && r.Paused(now) })
+	})
 }
 
 // planSurvey chooses the shelves for the next poll to read, or returns nil. It leaves out closed shelves, so that pauses
 // cost no statements. Between two pauses, a shelf without a pace rarely gets messages, so those gaps take turns.
+// A shelf with a pace is always read, since another relay may leave messages there at any time.
 func (d *driver) planSurvey() *shelfSet {
 	if !d.surveyDue() {
 		return nil
@@ -76,22 +85,20 @@ func (d *driver) planSurvey() *shelfSet {
 	full := !s.current || d.cfg.UntilEmpty && d.polls.clean
 	s.current = true
 
-	var plan shelfSet
+	var stocked shelfSet
 	for i := range r.lanes {
 		for _, shelf := range r.lanes[i].shelves {
-			plan[shelf] = true
+			stocked[shelf] = true
 		}
 	}
 	from, to := r.gates.NextGap(s.next)
 	s.next = to
-	for shelf := range plan {
+	return shelvesWhere(func(shelf int) bool {
 		inTurn := from <= shelf && shelf < to
-		expected := plan[shelf] || r.gates.Pace(shelf) != nil
+		expected := stocked[shelf] || r.gates.Pace(shelf) != nil
 		wanted := full || inTurn || expected
-		plan[shelf] = wanted && !r.gates.Closed(shelf)
-	}
-	plan[0] = true // this query shows whether any shelf has messages
-	return &plan
+		return wanted && !r.gates.Closed(shelf)
+	})
 }
 
 // survey reads the planned shelves. It also deletes the rules that nothing needs any more.

@@ -35,3 +35,26 @@ func TestPausesCostAnIdleRelayNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestPacedShelfOfAnotherRelayIsFoundAmongPauses(t *testing.T) {
+	withControls(t, 1, func(t *testing.T, c *controlled) {
+		for i := range 20 {
+			paused := fmt.Sprint("paused", i)
+			c.must(c.op.Pace(t.Context(), outbox.Scope{Topic: fmt.Sprint("paced", i)}, 0.1))
+			c.must(c.op.Pause(t.Context(), outbox.Scope{Topic: paused}, 0))
+			c.fill(paused, 1, 0)
+		}
+		b := &broker{}
+		heir := newRelay(t, c.o, b, relay.Config{Owner: "heir"})
+		for range 3 { // the first surveys under new rules read every open shelf
+			c.must(heir.Drain(t.Context(), nil))
+		}
+
+		c.fill("paced15", 5, 0)
+		stop := run(t, c.o, b, relay.Config{Owner: "first"})
+		time.Sleep(3 * time.Second)
+		stop()
+		c.must(heir.Drain(t.Context(), nil))
+		b.wantAll(t, "paced15", 5)
+	})
+}
