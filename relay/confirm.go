@@ -21,8 +21,8 @@ type confirmation struct {
 	renewAt  time.Time // when to check that the confirmation is still there
 }
 
-// confirm stores the stamp of the relay's rules, once its calls with paused messages have ended. Delivery
-// does not depend on that, so its failures are not [Erred] events.
+// confirm stores the stamp of the relay's rules, and whether it knows destinations. It waits until the calls with
+// paused messages have ended. Delivery does not depend on it, so its failures are not [Erred] events.
 func (d *driver) confirm() {
 	r := d.relay
 	c := &r.confirmation
