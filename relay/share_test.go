@@ -203,6 +203,35 @@ func TestLoneRelayHandsNothingOver(t *testing.T) {
 	})
 }
 
+// A Drain leaves a lane in which it has failed to another relay, but only while that one runs.
+func TestDrainNoticesThatItIsAlone(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.delay("settle", time.Millisecond) // the list of relays arrives before the lane is released
+		stopOther := run(t, o, &broker{}, relay.Config{Owner: "other", PollMin: time.Hour, PollMax: time.Hour})
+		time.Sleep(time.Second)
+		b := &broker{answer: failingTopic("sick", errAway)}
+		r := newRelay(t, o, b, relay.Config{PollMax: time.Minute, Lease: 3 * time.Minute})
+		drain := func(enough bool) {
+			if err := r.Drain(t.Context(), func() bool { return enough }); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(2 * r.Config().Turn)
+		}
+		m.enqueue(t, o, keyed("sick", 10)...)
+		drain(false)
+		ids := m.enqueue(t, o, outbox.Message{})
+		drain(true)
+		if len(b.got()) > 0 {
+			t.Fatal("the lane was not left to the other relay")
+		}
+
+		stopOther()
+		drain(true) // reads the list of relays
+		drain(true)
+		b.wantAccepted(t, ids...)
+	})
+}
+
 // While a lane waits for a hanging call before its handover, its healthy topics go on.
 func TestHandoverHoldsUpNoHealthyTopic(t *testing.T) {
 	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
