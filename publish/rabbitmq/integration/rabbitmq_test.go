@@ -133,6 +133,7 @@ func TestServer(t *testing.T) {
 		{"Renewal", testRenewal},
 		{"Headers", testHeaders},
 		{"Probe", testProbe},
+		{"Recall", testRecall},
 		{"ExchangeGoes", testExchangeGoes},
 		{"Access", testAccess},
 		{"Alarm", testAlarm},
@@ -539,6 +540,15 @@ type watched struct {
 func (w watched) Close() error {
 	w.closed()
 	return w.Conn.Close()
+}
+
+func testRecall(t *testing.T, b *broker) {
+	topic := b.topic(t, amqp.QueueTypeClassic, nil)
+	suite.Recalls(t, connect(t, b.URL(), rabbitmq.Config{}), topic)
+	queue, err := b.open(t).QueueDeclarePassive(topic, true, false, false, false, nil)
+	if err != nil || queue.Messages != 1 {
+		t.Errorf("the queue has %d messages (%v), want only the accepted one", queue.Messages, err)
+	}
 }
 
 // Dropping the connection to a silent server frees a blocked write.
