@@ -54,9 +54,9 @@ var sharedTxIsAtomic = Scenario{
 	},
 }
 
-var batchDeadlockFallsBack = Scenario{
-	Name:    "Consumer/BatchDeadlockFallsBack",
-	Promise: "batches that deadlock give way to single messages, which spend no attempt, and take effect once and in order",
+var batchDeadlockIsFree = Scenario{
+	Name:    "Consumer/BatchDeadlockIsFree",
+	Promise: "the messages of batches that deadlock spend no attempt, and take effect once and in order",
 	lanes:   1,
 	run: func(t *trial) {
 		if t.target.Dialect.Capabilities().SingleWriter {
@@ -64,12 +64,10 @@ var batchDeadlockFallsBack = Scenario{
 		}
 		in := t.second()
 		c := t.bareConsumer(in, consumer.Config{Concurrency: 8, Handlers: consumer.Settings{BatchSize: 4, Timeout: t.target.Timeout}})
-		var batches, singles atomic.Int64
+		var batches atomic.Int64
 		locked := [2]chan struct{}{make(chan struct{}), make(chan struct{})}
-		consumer.HandleBatch(c, numbered, func(ctx context.Context, tx *sql.Tx, values []int64) error {
-			if len(values) == 1 {
-				singles.Add(1)
-			} else if err := t.crossLocks(ctx, tx, batches.Add(1)-1, locked); err != nil {
+		consumer.HandleBatch(c, numbered, func(ctx context.Context, tx *sql.Tx, _ []int64) error {
+			if err := t.crossLocks(ctx, tx, batches.Add(1)-1, locked); err != nil {
 				return err
 			}
 			for _, m := range consumer.Messages(ctx) {
@@ -86,9 +84,6 @@ var batchDeadlockFallsBack = Scenario{
 		t.start()
 		t.background("a consumer", c.Run)
 		t.awaitWaiting(in, 0, 0, 0)
-		if n := singles.Load(); n < 4 && !t.target.Dialect.Capabilities().SingleWriter {
-			t.error("%d messages were handled alone, want at least the 4 of the deadlock's victim", n)
-		}
 		t.finishWithoutDuplicates()
 	},
 }

@@ -59,7 +59,7 @@ func Scenarios() []Scenario {
 		revisionsAtOnce,
 		handledOnceInOrder, effectsCommitTogether, failureHoldsOnlyItsKey, earlyRevisionWaits,
 		receiversKeepOrder, storeCut, undecodableIsDead, backlogIsLimited, batchIsSplit, earlyCommitIsDead,
-		batchDeadlockFallsBack, sharedTxIsAtomic,
+		batchDeadlockIsFree, sharedTxIsAtomic,
 		shared(handledOnceInOrder), shared(failureHoldsOnlyItsKey), shared(earlyRevisionWaits),
 		pauseStopsItsScope, pauseOutlastsKills, pauseEndsByItself, pauseOfEverything, pauseOfAType, shared(pauseOfAType), olderRelayIsNamed,
 		paceHolds, paceSlowsNothingElse, paceChanges,

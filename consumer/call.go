@@ -16,10 +16,10 @@ func (t *transaction) callHandler(ctx context.Context) error {
 	if !t.batch {
 		return t.callFresh(ctx)
 	}
-	ctx, leave := t.handler.rivals.join(ctx, t)
-	defer leave()
+	leave := t.consumer.rivals.join(t)
 	err := t.callFresh(ctx)
-	if err != nil && errors.Is(context.Cause(ctx), errYield) {
+	leave()
+	if errors.Is(context.Cause(ctx), errYield) {
 		return errYield
 	}
 	return err
@@ -50,6 +50,9 @@ func (t *transaction) callFresh(ctx context.Context) error {
 func (t *transaction) callShared(ctx context.Context, i int) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
+	}
+	if mayGoOn := handling.CallOf(ctx).MayGoOn; mayGoOn != nil && !mayGoOn(t.messages[i].Deadline) {
+		return errors.New("the shared transaction has lasted too long for its next message")
 	}
 	own, cancel := context.WithCancelCause(handling.WithTimeout(t.contexts[i]))
 	context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })

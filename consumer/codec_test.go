@@ -9,6 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -77,4 +78,16 @@ func TestTombstoneReachesItsHandler(t *testing.T) {
 		t.Error("the handler did not get nil")
 	}
 	f.deliver("use Event[*int64]", outbox.Message{Type: stepped.Type})
+}
+
+func TestCodecsOutageDoesNotFailAWholeBatch(t *testing.T) {
+	f := newFixture(t, consumer.Config{})
+	event := outbox.Event[int64]{Type: "coded", Codec: &flakyCodec{consumer.Unavailable(errors.New("one schema is away")), 1}}
+	consumer.HandleBatch(f.Consumer, event, func(context.Context, *sql.Tx, []int64) error { return nil })
+	messages := typed(event.Type, steps("k", 1, 2))
+	ctx := handling.WithCall(t.Context(), handling.Call{Batch: true})
+	errs := f.Publish(ctx, []relay.Message{{Message: messages[0]}, {Message: messages[1]}})
+	if !errors.As(errs[1], new(*handling.SplitError)) {
+		t.Errorf("got %v, want the batch to be split", errs[1])
+	}
 }

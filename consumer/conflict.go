@@ -4,36 +4,42 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
 )
 
-// This file ends a deadlock among a handler's batches. Some servers take a second to find each
-// victim, and the survivors soon deadlock again. So the first conflict rolls all of them back.
+// This file ends a deadlock among a consumer's batches. Some servers take a second to find each
+// victim, and the survivors soon deadlock again. So the first slow conflict rolls all of them back.
+
+const (
+	// retryFor is how long a batch runs again after conflicts. Most serialization failures pass at once.
+	retryFor = 250 * time.Millisecond
+	// slowConflict is the age from which a failed batch has probably waited in a deadlock.
+	slowConflict = 750 * time.Millisecond
+)
 
 var errYield = errors.New("another batch has met a deadlock or another conflict")
 
-// rivals holds the batches of one handler that are running.
+// rivals holds the batches whose handlers are running.
 type rivals struct {
 	mu      sync.Mutex
-	cancels map[*transaction]context.CancelCauseFunc
+	running map[*transaction]bool
 }
 
-// join returns a context for t's handler that yield cancels. Call leave when the handler has returned. That
-// does not end the context, since rows that the handler has left open would then break the connection.
-func (r *rivals) join(ctx context.Context, t *transaction) (_ context.Context, leave func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
+// join lets yield roll t back, until leave is called. A commit must not be interrupted.
+func (r *rivals) join(t *transaction) (leave func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.cancels == nil {
-		r.cancels = make(map[*transaction]context.CancelCauseFunc)
+	if r.running == nil {
+		r.running = make(map[*transaction]bool)
 	}
-	r.cancels[t] = cancel
-	return ctx, func() {
+	r.running[t] = true
+	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		delete(r.cancels, t)
+		delete(r.running, t)
 	}
 }
 
@@ -41,9 +47,14 @@ func (r *rivals) join(ctx context.Context, t *transaction) (_ context.Context, l
 func (r *rivals) yield() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, cancel := range r.cancels {
-		cancel(errYield)
+	for t := range r.running {
+		t.cancel(errYield)
 	}
+}
+
+// givesUp is [once.Job.GivesUp]. A shared transaction never runs again, since that would repeat outside calls.
+func (t *transaction) givesUp() bool {
+	return t.batch && (t.handler.rules.Shares || time.Since(t.began) >= retryFor)
 }
 
 // isConflict reports whether a batch has failed because of other transactions.
@@ -51,17 +62,19 @@ func (t *transaction) isConflict(err error) bool {
 	return errors.Is(err, errYield) || t.consumer.outbox.Dialect().Classify(err) == dialect.Conflict
 }
 
-// resolveConflict stops the handler's other batches, and returns the error that makes the relay send single messages.
+// resolveConflict logs a batch's conflict, and returns the error that makes the relay try single messages.
 func (t *transaction) resolveConflict(ctx context.Context, err error) error {
 	if errors.Is(err, errYield) {
 		return &handling.SplitError{Cause: errYield.Error(), Conflict: true}
 	}
-	t.handler.rivals.yield()
+	if time.Since(t.began) >= slowConflict {
+		t.consumer.rivals.yield()
+	}
 	remedy := "lock rows in a fixed order, or set the handler's Concurrency to 1"
 	if t.handler.rules.Shares {
 		remedy = "turn ShareTx off for this type"
 	}
-	const line = "a transaction of several messages met a deadlock or another conflict, so its handler gets single messages for a while"
+	const line = "a transaction of several messages met a deadlock or another conflict, so its handler may get single messages for a while"
 	t.consumer.notes.add(ctx, line, &t.messages[0], "error", err, "remedy", remedy)
 	return &handling.SplitError{Cause: err.Error(), Conflict: true}
 }

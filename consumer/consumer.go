@@ -132,6 +132,8 @@ type Consumer struct {
 	middleware []Middleware
 	started    atomic.Bool
 	budget     *budget
+	rivals     rivals
+	outboxID   atomic.Pointer[string] // the identity of the outbox, once it is known
 	receipts   receipts
 	notes      notes
 	hidden     hiddenLog

@@ -240,7 +240,7 @@ func TestOutgoingMessageIsNotSkipped(t *testing.T) {
 	f := newFixture(t, consumer.Config{SkipUnknown: true, Source: struct{ receive.Source }{}})
 	f.deliver("", outbox.Message{Type: "incoming"})
 	f.must(f.Outbox().InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := f.Outbox().Enqueue(ctx, tx, outbox.Message{Topic: "invoices", Type: "outgoing"})
+		_, err := f.Outbox().Enqueue(ctx, tx, outbox.Message{Topic: "invoices", Type: "outgoing", Headers: map[string]string{"originvia": "copied"}})
 		return err
 	}))
 	f.deliver("enqueued here, not received")
@@ -294,7 +294,6 @@ func TestHandlePanicsOnMistakes(t *testing.T) {
 	check("late", "after the consumer had started")
 }
 
-// An older release stored received messages without a header that says so.
 func TestIgnoredMessageSurvivesAPurge(t *testing.T) {
 	f := newFixture(t, consumer.Config{Source: struct{ receive.Source }{}})
 	f.Ignore("viewed")
@@ -303,6 +302,7 @@ func TestIgnoredMessageSurvivesAPurge(t *testing.T) {
 	_, err := f.Outbox().DB().ExecContext(t.Context(), "DELETE FROM outbox_inbox")
 	f.must(err)
 	f.deliver("")
+	// Older releases stored no header that proves the receipt.
 	old := relay.Message{Message: messages[1], CreatedAt: time.Now().Add(-8 * 24 * time.Hour)}
 	f.must(errors.Join(f.Publish(t.Context(), []relay.Message{old})...))
 }

@@ -36,11 +36,16 @@ func RetryLater(err error, delay time.Duration) error {
 	return &handling.LaterError{Err: err, Delay: min(delay, longest)}
 }
 
+// A codecError is about one payload, even in a batch.
+type codecError struct{ error }
+
+func (e codecError) Unwrap() error { return e.error }
+
 // decodeError makes a codec's error permanent, unless it has a mark.
 func decodeError(err error) error {
 	_, later := errors.AsType[*handling.LaterError](err)
 	if later || relay.IsUnavailable(err) || relay.AskedDelay(err) > 0 {
-		return err
+		return codecError{err}
 	}
 	return Permanent(err)
 }
@@ -71,7 +76,8 @@ func (t *transaction) markError(ctx context.Context, err error) error {
 		return Unavailable(err)
 	}
 	// A batch handler's outage is that of all its messages. Any other handler speaks only for one.
-	outage := t.handler.batches && relay.IsUnavailable(err) && !relay.IsPermanent(err)
+	aboutAll := t.handler.batches && !errors.As(err, new(codecError))
+	outage := aboutAll && relay.IsUnavailable(err) && !relay.IsPermanent(err)
 	if t.batch && !outage {
 		return &handling.SplitError{Cause: err.Error()}
 	}

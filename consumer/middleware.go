@@ -42,6 +42,9 @@ func (c *Consumer) attempt(ctx context.Context, messages ...relay.Message) error
 	// nest runs the middleware of message i around that of the next. The innermost call applies them all.
 	nest = func(i int) error {
 		next := func(ctx context.Context) (_ Outcome, err error) {
+			if failure != nil && len(messages) > 1 { // the retries of nested middleware would multiply
+				return "", failure
+			}
 			contexts[i] = ctx //nolint:fatcontext // it is passed on, not nested
 			if i+1 < len(messages) {
 				err = nest(i + 1)

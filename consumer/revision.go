@@ -117,11 +117,16 @@ func (t *transaction) resolvePast(ctx context.Context) error {
 		return err
 	}
 	sent, err := time.Parse(time.RFC3339Nano, m.Headers["origintime"])
-	if err == nil && mayBePurged(sent) {
+	if err == nil && c.isPurged(sent) {
 		t.ids, t.flags = nil, nil // it has no record, so its receipt must stay
 		return nil
 	}
-	return Permanent(fmt.Errorf("its key is past revision %d, but this message was not handled: check that only one producer uses the key, and discard the message", m.Revision))
+	return Permanent(fmt.Errorf("its key is past revision %d, but this message was not handled: check that only one producer uses the key and that nobody has purged the inbox early, and discard the message", m.Revision))
+}
+
+// isPurged reports whether the relay purges the inbox's records of this time.
+func (c *Consumer) isPurged(at time.Time) bool {
+	return c.cfg.Relay.InboxRetention > 0 && time.Since(at) >= c.cfg.Relay.InboxRetention
 }
 
 // failureFact names the fact that a revision has failed.

@@ -137,3 +137,14 @@ func TestRevisionsAllowAnUnorderedSource(t *testing.T) {
 		stop()
 	}
 }
+
+func TestOldMessageWithATakenRevisionIsNotDropped(t *testing.T) {
+	f := newFixture(t, consumer.Config{Revisions: true, Relay: relay.Config{InboxRetention: 30 * 24 * time.Hour}})
+	f.deliver("", steps("k", 1)...)
+	other := relay.Message{Message: steps("k", 1)[0]}
+	other.ID[0]++
+	other.Headers = map[string]string{"origintime": time.Now().Add(-8 * 24 * time.Hour).Format(time.RFC3339)}
+	if errs := f.Publish(t.Context(), []relay.Message{other}); !relay.IsPermanent(errs[0]) {
+		t.Errorf("got %v, want a permanent error", errs[0])
+	}
+}

@@ -137,7 +137,7 @@ func (c *Consumer) rulesOf(h *handler, s Settings) handling.Rules {
 		Inbox: &c.records, Consumer: c.identity, Registered: h.run != nil,
 		Enter: func(ctx context.Context) (func(), error) { return c.budget.enter(ctx, h, c.notes.log) },
 	}
-	r.Only = r.Registered && len(c.handlers) == 1
+	r.Only = len(c.handlers) == 1
 	switch {
 	case h.batches:
 		r.Batch = cmp.Or(s.BatchSize, defaultBatchSize)

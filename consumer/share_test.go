@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/relay"
@@ -138,4 +139,42 @@ func TestFailureInASharedTransactionSparesTheOthers(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSharedTransactionAsksBeforeEachMessage(t *testing.T) {
+	f := newFixture(t, consumer.Config{})
+	sizes := f.singles(consumer.Settings{ShareTx: true}, noFault)
+	messages := typed(exported.Type, steps("k", 1, 2))
+	messages[1].Deadline = time.Now()
+	ctx := handling.WithCall(t.Context(), handling.Call{Batch: true, MayGoOn: time.Time.IsZero})
+	errs := f.Publish(ctx, []relay.Message{{Message: messages[0]}, {Message: messages[1]}})
+	if !errors.As(errs[0], new(*handling.SplitError)) || !slices.Equal(*sizes, []int{1}) {
+		t.Errorf("got %v after %v runs, want a split after one", errs[0], *sizes)
+	}
+	f.want("k", "")
+}
+
+func TestRetriesOfNestedMiddlewareDoNotMultiply(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, consumer.Config{Relay: relay.Config{UntilEmpty: true}})
+		f.Use(func(ctx context.Context, _ relay.Message, next func(context.Context) (consumer.Outcome, error)) (consumer.Outcome, error) {
+			if outcome, err := next(ctx); err == nil {
+				return outcome, nil
+			}
+			return next(ctx)
+		})
+		runs := 0
+		f.singles(consumer.Settings{ShareTx: true}, func(_ context.Context, m relay.Message) error {
+			if m.Revision < 6 {
+				return nil
+			}
+			runs++
+			return consumer.Permanent(errors.New("a bug"))
+		})
+		f.receive(typed(exported.Type, steps("k", 1, 2, 3, 4, 5, 6))...)
+		f.must(f.Run(t.Context()))
+		if runs != 3 {
+			t.Errorf("the bad message ran %d times, want once shared and twice alone", runs)
+		}
+	})
 }

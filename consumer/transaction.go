@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -29,21 +30,28 @@ type transaction struct {
 	batch    bool              // the relay's call has several messages, so an error must not count against them all
 	step     *trail.Step
 
-	tx    any      // what the handler gets
-	ids   []string // the messages' ids, sorted and distinct
-	flags []string // their flags, if the engine needs any
-	fresh []int    // the indexes of the messages that were new
-	past  bool     // the only message's key is past its revision
-	ran   bool     // the handler was called
-	err   error    // what it last returned
-	ended bool     // a failed run's transaction was over before our rollback
+	began  time.Time
+	cancel context.CancelCauseFunc // rolls a batch back
+	tx     any                     // what the handler gets
+	ids    []string                // the messages' ids, sorted and distinct
+	flags  []string                // their flags, if the engine needs any
+	fresh  []int                   // the indexes of the messages that were new
+	past   bool                    // the only message's key is past its revision
+	ran    bool                    // the handler was called
+	err    error                   // what it last returned
+	ended  bool                    // a failed run's transaction was over before our rollback
 }
 
 // run runs the transaction, again after a conflict. Afterwards, t.fresh holds the messages that it has handled.
 func (t *transaction) run(ctx context.Context) error {
 	c := t.consumer
+	t.began = time.Now()
+	if t.batch {
+		ctx, t.cancel = context.WithCancelCause(ctx)
+		defer t.cancel(nil)
+	}
 	job := once.Job{
-		Dialect: c.outbox.Dialect(), Store: c.outbox.Store(), Tries: once.Tries, StopAtConflict: t.batch,
+		Dialect: c.outbox.Dialect(), Store: c.outbox.Store(), Tries: once.Tries, GivesUp: t.givesUp,
 		Begin: t.begin, Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept,
 	}
 	handled, err := job.Do(ctx)

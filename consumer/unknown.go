@@ -28,7 +28,7 @@ func (c *Consumer) Ignore(types ...string) {
 
 // handleUnknown returns the error for a message without a handler, or nil if the message is skipped.
 func (c *Consumer) handleUnknown(ctx context.Context, m *relay.Message) error {
-	if c.expectsReceipt(m) {
+	if c.expectsReceipt(m) && !c.hasOwnMark(ctx, m) {
 		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), reserved.Receipts, m.ID.String())
 		if err != nil {
 			return Unavailable(err)
@@ -60,11 +60,20 @@ func (c *Consumer) handleUnknown(ctx context.Context, m *relay.Message) error {
 // expectsReceipt reports whether the inbox must know m, unless a producer has enqueued it.
 func (c *Consumer) expectsReceipt(m *relay.Message) bool {
 	replayed := m.Replay != 0 || m.Headers[reserved.ReplayOf] != ""
-	received := m.Headers[reserved.Via] != ""
-	if replayed || received {
-		return false
+	return c.cfg.Source != nil && !replayed && !mayBePurged(m.CreatedAt)
+}
+
+// hasOwnMark reports whether m's header proves that this outbox has received it. No purge removes that proof.
+func (c *Consumer) hasOwnMark(ctx context.Context, m *relay.Message) bool {
+	if c.outboxID.Load() == nil {
+		found, err := c.outbox.Inspect(ctx)
+		if err != nil {
+			return false
+		}
+		c.outboxID.Store(&found.Identity)
 	}
-	return c.cfg.Source != nil && !mayBePurged(m.CreatedAt)
+	short := reserved.Digest(*c.outboxID.Load())
+	return reserved.HasViaMark(m.Headers, reserved.ViaMark(short, m.ID))
 }
 
 // missingReceiptError returns the error for a message that had no receipt. The database may have lost both, and may have

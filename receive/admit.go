@@ -33,8 +33,8 @@ var errZeroID = errors.New("its id is the zero UUID, so different messages would
 func (r *Receiver) admit(in event) []message {
 	c := &r.cfg
 	m := c.fitMessage(&in)
-	mark := viaMark(r.shortIdentity(), m.ID)
-	looped := hasViaMark(m.Headers, mark)
+	mark := reserved.ViaMark(r.shortIdentity(), m.ID)
+	looped := reserved.HasViaMark(m.Headers, mark)
 	addViaMark(m.Headers, mark)
 
 	var err error
@@ -55,8 +55,13 @@ func (r *Receiver) admit(in event) []message {
 	default:
 		return []message{{m, in.former}}
 	}
-	m.ID = uuid.NewSHA1(m.ID, nil) // keep the id free for a later, successful delivery
-	return c.keepDead(m, err)
+	own := m.ID
+	m.ID = uuid.NewSHA1(own, nil) // keep the id free for a later, successful delivery
+	dead := c.keepDead(m, err)
+	for i := range dead {
+		dead[i].former = own // a duplicate must not hold its key
+	}
+	return dead
 }
 
 // fitMessage returns an event's message with texts that an outbox can hold. Headers keep what had to change.

@@ -23,7 +23,7 @@ import (
 // A message is what a receiver stores.
 type message struct {
 	outbox.Message
-	// former is the id under which an older release would have stored the message, if that is another.
+	// former is another id under which the message may be stored: that of an older release, or a dead message's own.
 	former uuid.UUID
 }
 

@@ -101,7 +101,7 @@ func (r *Receiver) recordedUnder(ctx context.Context, names []string, id uuid.UU
 	return false, nil
 }
 
-// dropFormer returns the messages without the events that an older release has stored under their bare UUID.
+// dropFormer returns the messages without those that are stored under their former id.
 func (r *Receiver) dropFormer(ctx context.Context, messages []message) ([]message, error) {
 	var ids []uuid.UUID
 	for i := range messages {

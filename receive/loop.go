@@ -3,13 +3,8 @@ package receive
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
-	"slices"
 	"strings"
-
-	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/internal/reserved"
 )
@@ -29,31 +24,13 @@ func (r *Receiver) identify(ctx context.Context) error {
 	case found.Identity == "":
 		r.identity.Store(new(""))
 	default:
-		r.identity.Store(new(digest(found.Identity)))
+		r.identity.Store(new(reserved.Digest(found.Identity)))
 	}
 	return err
 }
 
 // shortIdentity returns the digest of the outbox's identity, or "".
 func (r *Receiver) shortIdentity() string { return *cmp.Or(r.identity.Load(), new("")) }
-
-func digest(s string) string {
-	sum := sha256.Sum256([]byte(s))
-	return fmt.Sprintf("%x", sum[:8])
-}
-
-// viaMark returns the mark that an outbox leaves on a message, or "" if the outbox has no identity. A mark
-// depends on the message's id, so a new message with copied headers is no loop.
-func viaMark(identity string, id uuid.UUID) string {
-	if identity == "" {
-		return ""
-	}
-	return digest(identity + id.String())
-}
-
-func hasViaMark(headers map[string]string, mark string) bool {
-	return slices.Contains(strings.Fields(headers[reserved.Via]), mark)
-}
 
 func addViaMark(headers map[string]string, mark string) {
 	if mark == "" {

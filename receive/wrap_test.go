@@ -229,3 +229,13 @@ func TestMiddlewareAsksForADelay(t *testing.T) {
 		}
 	})
 }
+
+func TestRefusedDuplicateHoldsNoKey(t *testing.T) {
+	f := start(t, receive.Config{Plain: true})
+	d := receive.Delivery{ID: "1", Key: "k", Body: []byte("bad")}
+	f.store(d)
+	f.must(f.through(relay.Permanent(errors.New("the signature has expired")), d))
+	if got := f.drain(); len(got) != 1 || len(f.dead()) != 0 {
+		t.Errorf("got %+v and the dead %+v, want only the first delivery", got, f.dead())
+	}
+}

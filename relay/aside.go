@@ -72,7 +72,7 @@ func (d *driver) inWay(h *hold, it *window.Item) bool {
 		return false
 	}
 	f := it.Flow
-	if f.Class.IsOnlyHandler() && !f.Hung() { // nothing would gain, and a parked backlog escapes the receiver's limit
+	if h.oneHandler && !f.Hung() { // nothing would gain, and a parked backlog escapes the receiver's limit
 		return false
 	}
 	if f.Class.Capped() && d.relay.classes.Several() && d.reachedOrSetTimer(it.Read.Add(cappedAfter)) {

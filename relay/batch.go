@@ -88,7 +88,8 @@ func (d *driver) batchSize(h *hold, q *window.Queue) int {
 
 // mayJoin reports whether a message may be in one batch with first, apart from its type. One that has failed before goes alone.
 func (d *driver) mayJoin(it, first *window.Item) bool {
-	sameRules := it.Kind == first.Kind && it.Gate == first.Gate
+	goesAlong := it.Flow.Class.Ignored() && it.Gate == nil && len(first.Gate.Paces()) == 0 // a pace would count it
+	sameRules := it.Kind == first.Kind && (it.Gate == first.Gate || goesAlong)
 	if !sameRules || it.Part != first.Part || d.expired(it) {
 		return false
 	}
@@ -98,11 +99,14 @@ func (d *driver) mayJoin(it, first *window.Item) bool {
 // noteBatch adapts the size of a handler's batches to the result of a call.
 func (d *driver) noteBatch(c *call, err error) {
 	of := c.Flow.Class
-	switch {
-	case !of.IsHandler():
-	case err == nil:
-		of.Handled(d.now, c.Began, c.ownItems())
-	case c.goesSingly(err):
+	if !of.IsHandler() || interrupted(err) {
+		return
+	}
+	of.Called(d.now.Sub(c.Began), c.ownItems(), err == nil)
+	if !isSplit(err) {
+		return
+	}
+	if isConflict(err) || errors.Is(err, errPublishTimeout) || of.SharesTx() {
 		of.FallBack(d.now, c.Began)
 	}
 }
@@ -118,23 +122,15 @@ func (c *call) ownItems() int {
 	return n
 }
 
-// goesSingly reports whether a batch has failed, and halving it would cost too much. Halves
-// would meet the same locks or timeout, and those of a shared transaction would repeat outside calls.
-func (c *call) goesSingly(err error) bool {
-	if !isSplit(err) || interrupted(err) {
-		return false
-	}
-	return isConflict(err) || errors.Is(err, errPublishTimeout) || c.Flow.Class.SharesTx()
-}
-
 // shouldSplit reports whether err asks to split a batch. One that timed out or was interrupted leaves the window instead.
 func shouldSplit(err error) bool {
 	return isSplit(err) && !interrupted(err) && !errors.Is(err, errPublishTimeout)
 }
 
-// split divides a batch that failed into halves, or into single messages. They stay in the window.
+// split halves a batch that failed. A shared transaction becomes single messages, since
+// each further failure would repeat outside calls. The parts stay in the window.
 func (d *driver) split(c *call, err error) {
-	singly := c.goesSingly(err)
+	singly := c.Flow.Class.SharesTx()
 	for i, it := range c.items {
 		if singly || i == 0 || i == len(c.items)/2 {
 			d.parts++

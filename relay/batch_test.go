@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/publish/router"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -22,6 +23,9 @@ type steadyHandler struct {
 	fault   func(context.Context) error // runs for each batch
 	handled atomic.Int64
 }
+
+// Outbox makes it look like a consumer.
+func (*steadyHandler) Outbox() *outbox.Outbox { return nil }
 
 func (h *steadyHandler) Classify(_, messageType string) relay.Class {
 	return relay.Class{Name: messageType, CountsTimeouts: true, Rules: &h.rules}
@@ -61,7 +65,7 @@ func TestHandlersBacklogIsReadOnce(t *testing.T) {
 				time.Sleep(5 * time.Millisecond)
 				return do()
 			}
-			drain(t, o, &steadyHandler{rules: handling.Rules{Batch: batch}, took: took}, sixteen)
+			drain(t, o, &steadyHandler{rules: handling.Rules{Only: true, Batch: batch}, took: took}, sixteen)
 			if m.RowsRead > n+n/4 || queries.Load() > n/50 {
 				t.Errorf("batches of %d: %d messages took %d rows, and %d reads and settles", batch, n, m.RowsRead, queries.Load())
 			}
@@ -116,4 +120,50 @@ func TestFailingBatchesFallBackAndRecover(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRoutedHandlersBacklogDelaysNoBroker(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, overKeys(3000, 3000)...)
+		m.enqueue(t, o, keyed("invoices", 5)...)
+		var published atomic.Int64
+		b := relay.PublisherFunc(func(_ context.Context, messages []relay.Message) []error {
+			published.Add(int64(len(messages)))
+			return nil
+		})
+		routed, err := router.New(
+			router.Route{Pattern: "orders", Publisher: &steadyHandler{rules: handling.Rules{Only: true}, took: 2 * time.Second}},
+			router.Route{Pattern: "invoices", Publisher: b},
+		)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer run(t, o, routed, sixteen)()
+		time.Sleep(30 * time.Second)
+		if n := published.Load(); n != 5 {
+			t.Errorf("%d of 5 messages are published", n)
+		}
+	})
+}
+
+func TestSharedTransactionStopsInTime(t *testing.T) {
+	withControls(t, 1, func(t *testing.T, c *controlled) {
+		messages := overKeys(2, 2)
+		deadline := time.Now().Add(500 * time.Millisecond)
+		messages[1].Deadline = deadline
+		c.enqueue(t, c.o, messages...)
+		var answers []bool
+		h := &steadyHandler{rules: handling.Rules{Batch: 2}, fault: func(ctx context.Context) error {
+			mayGoOn := handling.CallOf(ctx).MayGoOn
+			for range 3 {
+				answers = append(answers, mayGoOn(deadline), mayGoOn(time.Time{}))
+				time.Sleep(600 * time.Millisecond)
+			}
+			return nil
+		}}
+		drain(t, c.o, h, sixteen)
+		if want := []bool{true, true, false, true, false, false}; !slices.Equal(answers, want) {
+			t.Errorf("with and without a deadline, every 600 ms: got %v, want %v", answers, want)
+		}
+	})
 }

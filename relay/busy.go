@@ -2,15 +2,16 @@ package relay
 
 import "slices"
 
-// This file saves reads and settles while a consumer's handlers have enough to do. They share the database with
-// the relay, so each statement slows them. A late settle repeats no effect, since the inbox has the handled messages.
+// This file saves reads and settles while a consumer's only handler has enough to do. It shares the database with
+// the relay, so each statement slows it. A late settle repeats no effect, since the inbox has the handled messages.
+// With several handlers, a lane must keep reading, so that a busy type delays no other.
 
 // fewRows is the most messages that a read may skip at little cost.
 const fewRows = 16
 
-// worksThrough reports whether a lane's handlers should finish its window before the lane settles and reads again.
+// worksThrough reports whether a lane's handler should finish its window before the lane settles and reads again.
 func (d *driver) worksThrough(h *hold) bool {
-	if !h.handles || h.window.Waiting == 0 {
+	if !h.oneHandler || h.window.Waiting == 0 {
 		return false
 	}
 	if h.closed() || d.ending || d.hasSlowCall(h) {

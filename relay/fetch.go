@@ -231,7 +231,7 @@ func (d *driver) prepare(f *fetch, it *window.Item) {
 	_, it.Unwanted = f.hidden[it.TopicType()]
 	d.watch(h, it)
 	d.beginTrail(h, c)
-	h.handles = c.IsHandler()
+	h.oneHandler = d.relay.onlyHandles && c.IsHandler() && c.Rules.Only
 	if !c.IsHandler() && h.lane.pins.published(&it.Row) { // for a handler, only the inbox can tell
 		it.Outcome = window.Accepted
 	}

@@ -44,6 +44,10 @@ type handlerTimeoutError struct{}
 func (handlerTimeoutError) Error() string { return "handler timeout" }
 func (handlerTimeoutError) Unwrap() error { return errPublishTimeout }
 
+// shareAtMost is the age at which a shared transaction takes no further message. Its handler
+// has become slow or waits for locks, and an operator may have paused it meanwhile.
+const shareAtMost = time.Second
+
 // handle is [Relay.publish] for a handler. It gives up waiting for its turn when leased or d.stop ends.
 func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handling.Rules, call handling.Call, messages []Message) []error {
 	r := d.relay
@@ -67,6 +71,8 @@ func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handl
 		ok, err := r.store.Extend(ctx, r.db, lease, r.cfg.Lease)
 		return ok && err == nil && !over.Load()
 	}
+	began := time.Now()
+	call.MayGoOn = func(deadline time.Time) bool { return time.Since(began) < shareAtMost && !r.clock.passed(deadline) }
 	if call.Batch {
 		call.Guard = Middleware(newOrderGuard(messages).publish)
 	}

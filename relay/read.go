@@ -12,7 +12,7 @@ import (
 //
 //   - its lane may not read, or has had no sign of it (shouldRead);
 //   - the broker seems unreachable, and the lane has tried one batch (wantsReady);
-//   - the lane's handlers have enough to do (worksThrough);
+//   - the only handler has enough to do (worksThrough);
 //   - the lane's window has no room (makeRoom);
 //   - the other windows fill the relay's budget of messages (startRound, startSingle);
 //   - its lane has little traffic, and the last round is still under way (read);

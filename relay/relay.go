@@ -42,10 +42,11 @@ type Relay struct {
 	consumer   *handling.Consumer // nil unless the publisher shows one
 	// named reports whether the relay was given its destinations, or calls a consumer, which has none.
 	// Otherwise the publisher may be a wrapper around a router.
-	named   bool
-	cfg     Config
-	observe func(Event)
-	created time.Time
+	named       bool
+	onlyHandles bool // the publisher is a consumer, without a router
+	cfg         Config
+	observe     func(Event)
+	created     time.Time
 	// batch limits one window, and budget all windows. A batch is spread over concurrency calls.
 	batch, budget window.Load
 	concurrency   int
@@ -118,8 +119,8 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	r.classifier, _ = As[Classifier](p)
 	r.consumer = consumerIn(p)
 	destinations, names := As[Destinations](p)
-	_, handles := As[consumerPublisher](p)
-	r.named = names || handles || cfg.Destination != ""
+	_, r.onlyHandles = As[consumerPublisher](p)
+	r.named = names || r.onlyHandles || cfg.Destination != ""
 	calls := r.setLimits()
 	destination := func(string) string { return "" }
 	r.gates = gate.New(func(string) string { return cfg.Destination })

@@ -216,7 +216,7 @@ func (d *driver) turnAllowsCall(h *hold, c *class.Class) bool {
 }
 
 // finishesBatch reports whether the lane has messages that it read a moment ago. They may go after its turn.
-// Busy handlers get longer if no other relay waits, since their messages would only be read again.
+// A busy handler gets longer if no other relay waits, since its messages would only be read again.
 func (d *driver) finishesBatch(h *hold) bool {
 	if d.alone() && d.worksThrough(h) {
 		return true

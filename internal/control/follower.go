@@ -71,7 +71,7 @@ func Confirm(ctx context.Context, c dialect.Controller, roster dialect.Roster, d
 		return err
 	}
 	if before, ok := all[owner]; ok && before.NoDestination != f.NoDestination {
-		// An earlier run has left the entry, and a swap cannot change only its value.
+		// A swap cannot change only the entry's value.
 		if err := remove(ctx, c, db, owner, before); err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ type Rules struct {
 	RetryMin, RetryMax time.Duration
 	// Registered reports whether the type has a handler. Only the number of such types is bounded.
 	Registered bool
-	// Only reports whether the handler is its consumer's only one.
+	// Only reports whether the consumer has only one handler.
 	Only bool
 	// Ignored reports whether the type's messages are skipped at once. They may join any batch.
 	Ignored bool
@@ -52,6 +52,8 @@ type Call struct {
 	Paused func(topic, messageType string) bool
 	// Owns, if set, asks the database whether the call is still the only one that its messages can be in.
 	Owns func(context.Context) bool
+	// MayGoOn, if set, reports whether a shared transaction may go on to a message with the deadline.
+	MayGoOn func(deadline time.Time) bool
 	// Trail, if set, is what the call follows in its lane.
 	Trail *trail.Trail
 }

@@ -23,8 +23,8 @@ type Job struct {
 	Store   dialect.Store
 	// Tries is the most runs.
 	Tries int
-	// StopAtConflict leaves a conflict to the caller.
-	StopAtConflict bool
+	// GivesUp, if set, reports whether to leave a conflict to the caller, although tries remain.
+	GivesUp func() bool
 	// Begin begins the transaction. The job ends it.
 	Begin func(context.Context) (dialect.Tx, error)
 	// Set writes the mark, and reports whether it is new. Wrap an error in [Refuse] if it is not the database's.
@@ -65,7 +65,7 @@ func (j *Job) Do(ctx context.Context) (handled bool, err error) {
 			}
 			// The server may still be committing. The next try's insert waits for that commit, and so reveals
 			// its outcome.
-		} else if class != dialect.Conflict || j.StopAtConflict {
+		} else if class != dialect.Conflict || j.GivesUp != nil && j.GivesUp() {
 			return false, j.explain(stage, unknown, err)
 		}
 		if try == j.Tries {

@@ -32,11 +32,13 @@ func TestDeadlockEndsAllBatchesAndIsLogged(t *testing.T) {
 				singles.Add(1)
 				return nil
 			}
-			statement := `DO $$ BEGIN RAISE deadlock_detected; END $$`
-			if batches.Add(1) == 1 {
-				statement = `SELECT pg_sleep(3600)`
+			first := batches.Add(1) == 1
+			for first { // it goes on until its transaction ends, even without the context
+				if _, err := tx.ExecContext(context.WithoutCancel(ctx), `SELECT pg_sleep(0.01)`); err != nil {
+					return err
+				}
 			}
-			_, err := tx.ExecContext(ctx, statement)
+			_, err := tx.ExecContext(ctx, `DO $$ BEGIN PERFORM pg_sleep(1); RAISE deadlock_detected; END $$`)
 			return consumer.Unavailable(err)
 		})
 		for key := range 8 {

@@ -30,7 +30,7 @@ func TestFallbackGrowsWhileBatchesFail(t *testing.T) {
 	got := []int{r.deadlock(c), r.deadlock(c), r.deadlock(c), r.deadlock(c)}
 	r.pass(time.Minute)
 	got = append(got, r.deadlock(c))
-	if want := []int{4, 16, 64, 64, 4}; !slices.Equal(got, want) {
+	if want := []int{8, 64, 64, 64, 8}; !slices.Equal(got, want) {
 		t.Errorf("the fallbacks lasted %v seconds, want %v", got, want)
 	}
 }
@@ -43,27 +43,29 @@ func TestSharedTransactionsStayShort(t *testing.T) {
 		{0, 1, 32},
 		{20 * time.Millisecond, 1, 10},
 		{640 * time.Millisecond, 32, 10},
-		{2 * time.Second, 32, 1},
 		{time.Second, 1, 1},
 	} {
 		r := newRig(t)
 		class := r.handler(handling.Rules{Batch: 32, Shares: true})
-		class.Handled(r.now, r.now.Add(-c.took), c.messages)
+		class.Called(c.took, c.messages, true)
 		if got := class.BatchSize(r.now); got != c.want {
 			t.Errorf("after %d messages in %v, the size is %d, want %d", c.messages, c.took, got, c.want)
 		}
 	}
 }
 
-func TestOnlyHandlerYieldsToABroker(t *testing.T) {
-	r := newRig(t)
-	c := r.handler(handling.Rules{Only: true})
-	got := []bool{c.IsOnlyHandler()}
-	r.topic("invoices")
-	got = append(got, c.IsOnlyHandler())
-	r.pass(2 * memory)
-	got = append(got, r.handler(handling.Rules{Only: true}).IsOnlyHandler())
-	if want := []bool{true, false, true}; !slices.Equal(got, want) {
-		t.Errorf("before, beside and after a broker's topic: got %v, want %v", got, want)
+func TestFallbackEndsIfSingleMessagesAreSlower(t *testing.T) {
+	for single, want := range map[time.Duration]int{time.Millisecond: 1, 100 * time.Millisecond: 100} {
+		r := newRig(t)
+		c := r.handler(handling.Rules{Batch: 100})
+		for range 100 {
+			c.Called(100*time.Millisecond, 100, true)
+		}
+		c.Called(10*time.Second, 100, false)
+		c.FallBack(r.now, r.now.Add(-10*time.Second))
+		c.Called(single, 1, true)
+		if got := c.BatchSize(r.now); got != want {
+			t.Errorf("if a single message takes %v, the size is %d, want %d", single, got, want)
+		}
 	}
 }

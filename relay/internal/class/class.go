@@ -40,9 +40,6 @@ func (c *Class) Ignored() bool { return c.IsHandler() && c.Rules.Ignored }
 // SharesTx reports whether the class's batches are shared transactions.
 func (c *Class) SharesTx() bool { return c.IsHandler() && c.Rules.Shares }
 
-// IsOnlyHandler reports whether the class goes to a consumer's only handler, and the relay has lately served only handlers.
-func (c *Class) IsOnlyHandler() bool { return c.IsHandler() && c.Rules.Only && c.set.published == 0 }
-
 // Free returns how many more calls the class could have.
 func (c *Class) Free() int {
 	if c.IsHandler() && c.Rules.Calls > 0 {

@@ -55,7 +55,6 @@ type Set struct {
 	classes                   map[key]*Class
 	destinations              map[string]*destination
 	accepted, pruned          time.Time
-	published                 int // the classes that go to no handler
 	recoveries                int
 	delayedUntil, silentUntil time.Time
 	calls, hanging            int           // the calls under way: all, and those that are likely to hang
@@ -93,9 +92,6 @@ func (s *Set) Of(now time.Time, topic string, traits Traits) *Class {
 		c.fresh = Flow{Class: c, limit: s.cfg.Calls}
 		c.retries = Flow{Class: c, limit: s.cfg.Calls}
 		s.classes[k] = c
-		if !c.IsHandler() {
-			s.published++
-		}
 	}
 	c.used = now
 	return c
@@ -142,9 +138,6 @@ func (s *Set) prune(now time.Time) {
 			return false
 		}
 		c.closeBreaker()
-		if !c.IsHandler() {
-			s.published--
-		}
 		return true
 	})
 	maps.DeleteFunc(s.destinations, func(_ string, d *destination) bool { return !used[d] && !d.reported })

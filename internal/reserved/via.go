@@ -1,0 +1,30 @@
+package reserved
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+)
+
+// Digest shortens an outbox's identity. Messages store the result, so it must never change.
+func Digest(s string) string {
+	sum := sha256.Sum256([]byte(s))
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+// ViaMark returns the mark that an outbox leaves on a message, or "" if the outbox has no identity. A mark
+// depends on the message's id, so a new message with copied headers is no loop.
+func ViaMark(identity string, id uuid.UUID) string {
+	if identity == "" {
+		return ""
+	}
+	return Digest(identity + id.String())
+}
+
+// HasViaMark reports whether the header [Via] has the mark.
+func HasViaMark(headers map[string]string, mark string) bool {
+	return slices.Contains(strings.Fields(headers[Via]), mark)
+}
