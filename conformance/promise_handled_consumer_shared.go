@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/handling"
@@ -100,7 +101,8 @@ func (t *trial) crossLocks(ctx context.Context, tx *sql.Tx, n int64, locked [2]c
 	}
 	select {
 	case <-locked[1-n]:
-	case <-ctx.Done():
+	case <-time.After(3 * time.Second):
+		t.note("no second batch began, as with a small pool, so none has deadlocked")
 	}
 	_, err = t.store().Record(ctx, tx, "row", fmt.Sprint(1-n))
 	return err

@@ -52,7 +52,8 @@ func HandleWith[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], 
 // was handled before. [Messages] returns their ids and keys, and [Settings] limits their number.
 //
 // If f fails, the batch is halved and each half is tried, until the bad message is alone. Only then does it spend an
-// attempt. After a timeout or a deadlock, f may get single messages for a while. So it may see a message several times, and the batch may have just one.
+// attempt. After a timeout or a deadlock, f may get single messages for a while.
+// So it may see a message several times, and the batch may have just one.
 func HandleBatch[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Context, tx *sql.Tx, values []T) error) {
 	HandleBatchWith(c, c.begin, event, f)
 }

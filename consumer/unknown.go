@@ -73,7 +73,7 @@ func (c *Consumer) hasOwnMark(ctx context.Context, m *relay.Message) bool {
 		c.outboxID.Store(&found.Identity)
 	}
 	short := reserved.Digest(*c.outboxID.Load())
-	return reserved.HasViaMark(m.Headers, reserved.ViaMark(short, m.ID))
+	return reserved.HasViaMark(m.Headers, reserved.ViaMark(short, m.ID.String()))
 }
 
 // missingReceiptError returns the error for a message that had no receipt. The database may have lost both, and may have

@@ -33,7 +33,7 @@ var errZeroID = errors.New("its id is the zero UUID, so different messages would
 func (r *Receiver) admit(in event) []message {
 	c := &r.cfg
 	m := c.fitMessage(&in)
-	mark := reserved.ViaMark(r.shortIdentity(), m.ID)
+	mark := reserved.ViaMark(r.shortIdentity(), m.ID.String())
 	looped := reserved.HasViaMark(m.Headers, mark)
 	addViaMark(m.Headers, mark)
 

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
 )
 
 // Digest shortens an outbox's identity. Messages store the result, so it must never change.
@@ -17,11 +15,11 @@ func Digest(s string) string {
 
 // ViaMark returns the mark that an outbox leaves on a message, or "" if the outbox has no identity. A mark
 // depends on the message's id, so a new message with copied headers is no loop.
-func ViaMark(identity string, id uuid.UUID) string {
+func ViaMark(identity, id string) string {
 	if identity == "" {
 		return ""
 	}
-	return Digest(identity + id.String())
+	return Digest(identity + id)
 }
 
 // HasViaMark reports whether the header [Via] has the mark.
