@@ -25,12 +25,16 @@ var handledOnceInOrder = Scenario{
 		in := t.second()
 		all := t.incoming(t.spread(t.size(400, 80), inTurn(5))...)
 		t.start()
+		var healthy int64 // the revisions of each key before the first error
+		if t.shareTx {
+			healthy = all[len(all)/2].Revision // an error stops the sharing for a while
+		}
 		var instance *consumer.Consumer
 		var feeds []*feed
 		for range 2 {
 			var f *feed
 			instance, f = t.consume(in, consumer.Config{}, func(_ context.Context, _ *sql.Tx, m *relay.Message) error {
-				if m.Attempt == 1 && m.Revision%7 == 2 {
+				if m.Attempt == 1 && m.Revision%7 == 2 && m.Revision > healthy {
 					return errHandler
 				}
 				return nil
