@@ -55,10 +55,14 @@ func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from i
 	return query(ctx, s.on(db), sqlstore.ShelfColumns, s.sql.shelves, owner, shelfStart(from))
 }
 
-// Unshelve implements [dialect.Controller] with one fenced statement.
+// Unshelve implements [dialect.Controller]. It locks the lane first, or its statement
+// would choose rows as they were before a settle that it has waited for.
 func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease, shelf, limit int) (moved int, ok bool, err error) {
 	ok, err = inTx(ctx, db, func(tx *sql.Tx) (held bool, err error) {
 		err = run(ctx, tx, s.sql.unshelveSettings)
+		if err == nil {
+			err = run(ctx, tx, s.sql.lockLane, lease.Lane)
+		}
 		if err == nil {
 			_, err = query1(ctx, tx, []any{&moved, &held}, s.sql.unshelve,
 				lease.Lane, lease.Owner, lease.Epoch, limit, shelfStart(shelf), shelfStart(shelf+1))

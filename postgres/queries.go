@@ -596,10 +596,10 @@ const unshelveSettingsSQL = indexOrderSQL + `,
     set_config('enable_seqscan', 'off', true), set_config('idle_in_transaction_session_timeout', '30s', true)`
 
 const unshelveSQL = `
--- Locks the lane row; without it nothing below happens. Rows come by parked_due_at. Runs
--- after unshelveSettings.
+-- Without the lease, nothing happens. Rows come by parked_due_at. Runs
+-- after unshelveSettings and lockLane.
 WITH fence AS MATERIALIZED (
-    SELECT lane FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint FOR UPDATE
+    SELECT lane FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
 ), moved AS (
     UPDATE {parked} SET available_at = clock_timestamp()
     WHERE pos = ANY (ARRAY(

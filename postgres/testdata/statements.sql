@@ -1299,7 +1299,7 @@ SELECT set_config('enable_sort', 'off', true), set_config('jit', 'off', true),
 
 -- unshelve --
 WITH fence AS MATERIALIZED (
-    SELECT lane FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint FOR UPDATE
+    SELECT lane FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
 ), moved AS (
     UPDATE "Odd ""x"""."order_parked" SET available_at = clock_timestamp()
     WHERE pos = ANY (ARRAY(
