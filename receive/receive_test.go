@@ -48,6 +48,7 @@ func startOn(t *testing.T, o *outbox.Outbox, cfg receive.Config) *fixture {
 		t.Fatal(err)
 	}
 	f := &fixture{t: t, o: o, r: r, log: log, calls: make(chan func(context.Context, receive.Sink) error)}
+	t.Cleanup(func() { f.must(r.Close()) }) // Publish plans a report, which would outlive the test
 	ctx, cancel := context.WithCancel(t.Context())
 	var run sync.WaitGroup
 	run.Go(func() {
