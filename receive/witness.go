@@ -83,8 +83,16 @@ func (r *Receiver) watch(c commit) {
 func (r *Receiver) keepWatching() {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	_ = r.checkCommits(ctx) // the next check repeats it, and storing reports a database that fails
 	w := &r.witness
+	w.checking <- struct{}{}
+	defer func() { <-w.checking }()
+	w.mu.Lock()
+	stopped := w.timer == nil
+	w.mu.Unlock()
+	if stopped { // no check may follow the last one
+		return
+	}
+	_ = r.checkCommitsLocked(ctx) // the next check repeats it, and storing reports a database that fails
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.timer != nil {
@@ -115,6 +123,12 @@ func (r *Receiver) checkCommits(ctx context.Context) error {
 	w := &r.witness
 	w.checking <- struct{}{}
 	defer func() { <-w.checking }()
+	return r.checkCommitsLocked(ctx)
+}
+
+// checkCommitsLocked is checkCommits for a caller that holds the lock checking.
+func (r *Receiver) checkCommitsLocked(ctx context.Context) error {
+	w := &r.witness
 	w.checked = slices.DeleteFunc(w.checked, func(c commit) bool { return time.Since(c.last) > commitsKept })
 	w.mu.Lock()
 	all := slices.Concat(w.checked, w.fresh)
