@@ -11,7 +11,7 @@ import (
 // directReplyTo is the pseudo-queue for replies to the sender's own channel.
 const directReplyTo = "amq.rabbitmq.reply-to"
 
-// properties holds the properties that headers can set. It refuses the values for which the server would close the channel.
+// properties holds the properties that headers can set. Each refuses bad values, which would make the server close the channel.
 var properties = event.Properties[publishing]{
 	"app_id":           func(m *publishing, value string) error { return m.setText(&m.AppId, value) },
 	"content_encoding": func(m *publishing, value string) error { return m.setText(&m.ContentEncoding, value) },
