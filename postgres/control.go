@@ -60,13 +60,17 @@ func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from i
 // Unshelve implements [dialect.Controller]. It locks the lane first, or its statement
 // would choose rows as they were before a settle that it has waited for.
 func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease, shelf, limit int) (moved int, ok bool, err error) {
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return 0, false, err
+	}
 	ok, err = inTx(ctx, db, func(tx *sql.Tx) (held bool, err error) {
-		err = run(ctx, tx, s.sql.unshelveSettings)
+		err = s.set(ctx, tx, s.sql.unshelveSettings)
 		if err == nil {
 			err = run(ctx, tx, s.sql.lockLane, lease.Lane)
 		}
 		if err == nil {
-			_, err = query1(ctx, tx, []any{&moved, &held}, s.sql.unshelve,
+			_, err = query1(ctx, tx, []any{&moved, &held}, v.sql.unshelve,
 				lease.Lane, lease.Owner, lease.Epoch, limit, shelfStart(shelf), shelfStart(shelf+1))
 		}
 		return held, err

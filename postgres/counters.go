@@ -42,16 +42,19 @@ func (r reading) highest() int64 { return max(r.live, r.done) }
 func (r reading) behind() bool   { return r.last < r.highest() }
 func (r reading) harmful() bool  { return r.last < r.live }
 
-// read returns the state of a counter, or zero if this user may not see it. The server
-// reads the sequence after it takes the snapshot for the rows, so concurrent inserts
+// read returns the state of a counter, or zero if this user may not see it. It
+// reads the sequence after the rows, so concurrent inserts
 // cannot make the counter look behind.
 func (s *store) read(ctx context.Context, on querier, c counter) (r reading, err error) {
 	ok, err := query1(ctx, on, sqlstore.One(&r.sequence), s.sql.counter, s.name(c.table), c.column, s.names(c.reads))
 	if !ok {
 		return r, err
 	}
-	_, err = query1(ctx, on, []any{&r.last, &r.live, &r.done},
-		"SELECT last_value - (NOT is_called)::int, "+statement("coalesce(("+c.live+"), 0), coalesce(("+c.done+"), 0)", s.tables)+" FROM "+r.sequence)
+	_, err = query1(ctx, on, []any{&r.live, &r.done}, statement("SELECT coalesce(("+c.live+"), 0), coalesce(("+c.done+"), 0)", s.tables))
+	if err != nil {
+		return r, err
+	}
+	_, err = query1(ctx, on, []any{&r.last}, "SELECT last_value - (NOT is_called)::int FROM "+r.sequence)
 	return r, err
 }
 

@@ -13,14 +13,18 @@ var _ optional.Editor = (*store)(nil)
 
 // Edit implements [optional.Editor].
 func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return err
+	}
 	dead := optional.DeadWithID(e.Old.ID)
 	f := s.filters().Parked(dead)
-	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		return true, sqlstore.EditSteps{
 			LockLane: func() error { return run(ctx, tx, s.sql.lockLane, e.Old.Lane) },
 			Dead:     func() ([]dialect.Parked, error) { return s.parked(ctx, tx, dead, 0, 2) },
 			Replace:  func() error { return run(ctx, tx, s.sql.edit, e.Headers, e.Payload, e.Old.Pos) },
-			Requeue:  func() (int, error) { return s.changeLane(ctx, tx, s.sql.requeue, f, e.Old.Lane, 1) },
+			Requeue:  func() (int, error) { return s.changeLane(ctx, tx, v.sql.requeue, f, e.Old.Lane, 1) },
 		}.Run(e)
 	})
 	return err

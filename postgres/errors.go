@@ -22,6 +22,8 @@ func (engine) Classify(err error) dialect.Class {
 	switch {
 	case err == nil, errors.Is(err, dialect.ErrConstraint), errors.Is(err, errOtherKey):
 		return dialect.Other
+	case errors.Is(err, errSecondPhase):
+		return dialect.Transient
 	case errors.As(err, new(deniedError)):
 		return dialect.Missing
 	// Without a connection nothing was sent, whatever else the error says.

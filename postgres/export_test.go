@@ -15,7 +15,7 @@ func Rendered(s dialect.Store) string {
 	store, l := s.(*store), peek.List(s)
 	all := peek.EveryCondition(1)
 	parked, done := store.filters().Parked(all), store.filters().Done(all)
-	v, plain := reflect.ValueOf(store.sql), reflect.ValueOf(render(dialect.Tables{Prefix: "outbox", Lanes: 1}))
+	v, plain := reflect.ValueOf(store.sql), reflect.ValueOf(render(dialect.Tables{Prefix: "outbox", Lanes: 1}, unchanged))
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
 		if v.Field(i).Kind() == reflect.String {

@@ -10,10 +10,14 @@ import (
 
 // PollAbove implements [dialect.Sweeper].
 func (s *store) PollAbove(ctx context.Context, db dialect.DB, owner string, floors dialect.Floors, limit int) ([]dialect.Candidate, error) {
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return nil, err
+	}
 	return s.Stamped(unusable, func(stamped bool) ([]dialect.Candidate, error) {
-		text := s.sql.poll
+		text := v.sql.poll
 		if stamped {
-			text = s.sql.pollStamped
+			text = v.sql.pollStamped
 		}
 		return query(ctx, s.on(db), sqlstore.CandidateColumns, text, owner, limit, floors.Lanes, floors.Server)
 	})
@@ -23,6 +27,10 @@ func (s *store) PollAbove(ctx context.Context, db dialect.DB, owner string, floo
 // already has a transaction id, so the later statements see that transaction. It reads the rows last, so it sees those
 // of every transaction that it counts as ended.
 func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floors) (h dialect.Horizon, err error) {
+	v, err := s.variant(ctx, db)
+	if err != nil || !v.floors {
+		return h, err
+	}
 	h.Sure = true
 	var first int64
 	if _, err := query1(ctx, s.on(db), []any{&h.Newest, &first}, s.sql.lastSeq); err != nil {

@@ -19,7 +19,7 @@ const keySettingsSQL = `SELECT set_config('enable_seqscan', 'off', true), set_co
 func (s *store) Keys() optional.Keys {
 	return optional.Keys{
 		Expand:   func(text string) string { return toPrimary(statement(text, s.tables)) },
-		Classify: engine{}.Classify, Read: keyTx, Write: keyTx,
+		Classify: engine{}.Classify, Read: s.keyTx, Write: s.keyTx,
 		LockLane: func(ctx context.Context, tx *sql.Tx, lane int) error { return run(ctx, tx, s.sql.lockLane, lane) },
 		Mark:     "$", ID: "uuid_send(t.id)", Key: "t.key", State: "t.state",
 		Now:    "statement_timestamp()",
@@ -32,14 +32,14 @@ func (s *store) Keys() optional.Keys {
 	}
 }
 
-func keyTx(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
-	return withSettings(ctx, db, keySettingsSQL, do)
+func (s *store) keyTx(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
+	return s.withSettings(ctx, db, keySettingsSQL, do)
 }
 
 // withSettings runs do in a transaction, after a statement that changes its settings.
-func withSettings(ctx context.Context, db dialect.DB, settings string, do func(*sql.Tx) error) error {
+func (s *store) withSettings(ctx context.Context, db dialect.DB, settings string, do func(*sql.Tx) error) error {
 	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		if err := run(ctx, tx, settings); err != nil {
+		if err := s.set(ctx, tx, settings); err != nil {
 			return false, err
 		}
 		return true, hint(do(tx))

@@ -21,16 +21,31 @@ func (s *store) Pending(ctx context.Context, db dialect.DB, owner string) (work,
 
 // Claim takes a lane in one statement, skipping it if it is locked.
 func (s *store) Claim(ctx context.Context, db dialect.DB, lane int, owner string, ttl time.Duration) (epoch int64, ok bool, err error) {
-	ok, err = query1(ctx, s.on(db), []any{&epoch}, s.sql.claim, lane, owner, sqlstore.Micros(ttl))
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return 0, false, err
+	}
+	ok, err = query1(ctx, s.on(db), []any{&epoch}, v.sql.claim, lane, owner, sqlstore.Micros(ttl))
+	if err != nil && serverError(err).Code == "0A000" { // feature_not_supported
+		s.detected.Store(nil) // the database may have become a cluster
+	}
 	return epoch, ok, err
 }
 
 func (s *store) Extend(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration) (bool, error) {
-	n, err := exec(ctx, s.on(db), s.sql.extend, lease.Lane, lease.Owner, lease.Epoch, sqlstore.Micros(ttl))
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return false, err
+	}
+	n, err := exec(ctx, s.on(db), v.sql.extend, lease.Lane, lease.Owner, lease.Epoch, sqlstore.Micros(ttl))
 	return n == 1, err
 }
 
 func (s *store) Release(ctx context.Context, db dialect.DB, lease dialect.Lease) error {
-	_, err := exec(ctx, s.on(db), s.sql.release, lease.Lane, lease.Owner, lease.Epoch)
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return err
+	}
+	_, err = exec(ctx, s.on(db), v.sql.release, lease.Lane, lease.Owner, lease.Epoch)
 	return err
 }

@@ -35,6 +35,13 @@ func (*store) Unit() optional.Unit { return optional.Unit{Name: "pages and rows 
 
 // Reads implements [optional.Meter].
 func (s *store) Reads(ctx context.Context, conn *sql.Conn, table string, do func()) (int64, error) {
+	v, err := s.variant(ctx, conn)
+	if err != nil {
+		return 0, err
+	}
+	if v.citus {
+		return 0, errors.New("a Citus coordinator does not count the reads of its shards")
+	}
 	type reading struct{ reads, marks, session int64 }
 	take := func(r *reading) error {
 		var tracked bool

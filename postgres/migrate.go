@@ -32,7 +32,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 				return false, err
 			default:
 				step = work.Steps[0]
-				return true, s.apply(ctx, tx, s.Steps()[step-1])
+				return true, s.apply(ctx, tx, step)
 			}
 		})
 		switch {
@@ -60,12 +60,12 @@ func migrating(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, er
 	})
 }
 
-// apply runs a step.
-func (s *store) apply(ctx context.Context, tx *sql.Tx, step dialect.Step) error {
+// apply runs a step. It sends the statements one by one, because Citus passes the whole text on for each.
+func (s *store) apply(ctx context.Context, tx *sql.Tx, version int) error {
 	if err := s.confine(ctx, tx); err != nil {
 		return err
 	}
-	if step.Version == 1 && s.tables.Schema != "" {
+	if version == 1 && s.tables.Schema != "" {
 		var exists bool
 		_, err := query1(ctx, tx, sqlstore.One(&exists), schemaExistsSQL, s.tables.Schema)
 		if err == nil && !exists {
@@ -75,9 +75,10 @@ func (s *store) apply(ctx context.Context, tx *sql.Tx, step dialect.Step) error 
 			return err
 		}
 	}
-	// Without arguments, drivers send all statements of a text at once.
-	if err := run(ctx, tx, step.SQL); err != nil {
-		return fmt.Errorf("schema version %d: %w", step.Version, err)
+	for _, text := range s.stepStatements(version) {
+		if err := run(ctx, tx, text); err != nil {
+			return fmt.Errorf("schema version %d: %w", version, err)
+		}
 	}
 	return nil
 }

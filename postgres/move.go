@@ -24,6 +24,8 @@ const (
 	// Commits are synchronous, because the move's next step in the other database relies on them.
 	moveWriteSQL = `SELECT set_config('outbox.move', 'on', true), set_config('synchronous_commit', 'on', true),
     set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '60s', true)`
+	// Citus allows triggers only on request. These read no table, so they are safe there.
+	moveAlterSQL = moveWriteSQL + `, set_config('citus.enable_unsafe_triggers', 'on', true)`
 )
 
 // Move implements [dialect.Mover]. The trigger that blocks writes during a move checks a session setting, so the
@@ -32,7 +34,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 	untrigger := func(t sqlmove.Trigger) string { return "DROP TRIGGER IF EXISTS " + t.Name + " ON " + t.Table }
 	return sqlmove.New(db, sqlmove.Engine{
 		Tables: s.tables, Expand: s.name, Classify: engine{}.Classify,
-		Read: s.moveTx(moveReadSQL), Write: s.moveTx(moveWriteSQL), Alter: s.moveTx(moveWriteSQL),
+		Read: s.moveTx(moveReadSQL), Write: s.moveTx(moveWriteSQL), Alter: s.moveTx(moveAlterSQL),
 
 		Create: []string{
 			`CREATE TABLE {object:move} (one integer PRIMARY KEY, mover bigint NOT NULL, pass integer NOT NULL, state bytea)`,
@@ -49,7 +51,8 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		},
 		Untrigger: untrigger,
 
-		Now: "statement_timestamp()", Never: "timestamptz '2200-01-01 00:00:00+00'",
+		// Citus refuses a bare call inside a CASE.
+		Now: "(SELECT statement_timestamp())", Never: "timestamptz '2200-01-01 00:00:00+00'",
 		Mark: "$", Key: "key", Length: "octet_length", AnyLane: "t.lane = ANY (ARRAY(SELECT lane FROM {lane}))",
 		Select: moveSelect, Value: moveValue, Arg: sqlmove.TextAsString, Rows: 50,
 		Insert: func(into string, rows []string, _ bool) string {
@@ -79,7 +82,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 func (s *store) moveTx(settings string) sqlstore.Reader {
 	return func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
 		_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-			if err := run(ctx, tx, settings); err != nil {
+			if err := s.set(ctx, tx, settings); err != nil {
 				return false, err
 			}
 			if err := s.confine(ctx, tx); err != nil {

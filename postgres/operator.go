@@ -30,7 +30,11 @@ func (s *store) parked(ctx context.Context, db querier, filter dialect.Filter, a
 }
 
 func (s *store) Requeue(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
-	return s.change(ctx, db, s.filters().Requeue(filter), limit, s.sql.requeueLanes, s.sql.requeue)
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return 0, err
+	}
+	return s.change(ctx, db, s.filters().Requeue(filter), limit, s.sql.requeueLanes, v.sql.requeue)
 }
 
 func (s *store) Discard(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
@@ -56,7 +60,9 @@ func (s *store) DiscardReady(ctx context.Context, db dialect.DB, lane int, rows 
 		if err := run(ctx, tx, s.sql.lockLane, lane); err != nil {
 			return false, err
 		}
-		return query1(ctx, tx, []any{&n}, s.sql.discardReady, lane, sqlstore.Places(rows), ids)
+		discarded, err := exec(ctx, tx, s.sql.discardReady, lane, sqlstore.Places(rows), ids)
+		n = int(discarded)
+		return true, err
 	})
 	if err != nil {
 		return 0, err
@@ -87,62 +93,13 @@ func (s *store) change(ctx context.Context, db dialect.DB, f *sqlstore.Where, li
 }
 
 // changeLane runs a statement in a locked lane, and gives each changed key its head.
-func (s *store) changeLane(ctx context.Context, tx *sql.Tx, statement sqlstore.Filtered, f *sqlstore.Where, lane, most int) (n int, err error) {
-	counts, err := query(ctx, tx, func(k *keyCount) []any { return []any{&k.key, &k.rows} },
-		statement.Numbered(f, "$", 2), f.After(lane, most)...)
+func (s *store) changeLane(ctx context.Context, tx *sql.Tx, statement sqlstore.Filtered, f *sqlstore.Where, lane, most int) (int, error) {
+	keys, n, err := changeParked(ctx, tx, statement.Numbered(f, "$", 2), f.After(lane, most)...)
 	if err != nil {
 		return 0, err
-	}
-	var keys []int64
-	for _, k := range counts {
-		n += k.rows
-		if k.key.Valid {
-			keys = append(keys, k.key.V)
-		}
 	}
 	if err := run(ctx, tx, noScanSQL); err != nil {
 		return 0, err
 	}
 	return n, s.promote(ctx, tx, lane, keys)
-}
-
-// keyCount is how many rows of a key were changed.
-type keyCount struct {
-	key  sql.Null[int64]
-	rows int
-}
-
-// Replay copies a batch in one statement. The first call also reads the server's clock,
-// which bounds the whole replay.
-func (s *store) Replay(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
-	return s.replay(ctx, db, s.sql.replay, filter, cursor, limit)
-}
-
-func (s *store) Replayable(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
-	return s.replay(ctx, db, s.sql.replayable, filter, cursor, limit)
-}
-
-func (s *store) replay(ctx context.Context, db dialect.DB, statement sqlstore.Filtered, filter dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
-	f := s.filters().Done(filter)
-	if f.Empty() {
-		return 0, nil, nil
-	}
-	next, err := sqlstore.ReplayStart(filter, cursor, sqlstore.Micros, func(now *int64) error {
-		_, err := query1(ctx, s.on(db), []any{now}, s.sql.clock)
-		return err
-	})
-	if err != nil {
-		return 0, nil, err
-	}
-	var messages, read int
-	var last dialect.Cursor
-	_, err = query1(ctx, s.on(db), []any{&messages, &read, &last.DoneAt, &last.Pos},
-		statement.Numbered(f, "$", 5), f.After(next.DoneAt, next.Pos, next.Until, limit, next.Begun)...)
-	if err != nil || read < limit {
-		return messages, nil, err
-	}
-	if read > 0 {
-		next.DoneAt, next.Pos = last.DoneAt, last.Pos
-	}
-	return messages, &next, nil
 }

@@ -19,6 +19,10 @@ func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Dur
 }
 
 func (s *store) ClaimPurge(ctx context.Context, db dialect.DB, every time.Duration) (bool, error) {
-	n, err := exec(ctx, s.on(db), s.sql.claimPurge, sqlstore.Micros(every))
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return false, err
+	}
+	n, err := exec(ctx, s.on(db), v.sql.claimPurge, sqlstore.Micros(every))
 	return n == 1, err
 }

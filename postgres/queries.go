@@ -1,6 +1,8 @@
 package postgres
 
 import (
+	"strings"
+
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/donereason"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -14,6 +16,7 @@ import (
 //   - Indexed predicates use literals and compare times with statement_timestamp(). It is
 //     stable, so it can bound an index scan; the volatile clock_timestamp() cannot. Writes
 //     use clock_timestamp(), because the statement may have waited for a lock.
+//   - citus.go has further rules.
 //   - A frequent statement must not depend on statistics; plans.go says how.
 //   - Rows are selected by ANY (ARRAY(SELECT ...)), whose length the planner estimates at
 //     10. If it saw a thousand values, it would scan a table of tens of thousands of rows.
@@ -115,13 +118,15 @@ const releaseSQL = `
 -- durable, or two relays could hold the lane. Older relays go by the time alone.
 UPDATE {lane}
 SET owner = '', lease_until = 'epoch'
-WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint` + asynchronousSQL
+
+const asynchronousSQL = `
   AND set_config('synchronous_commit', 'off', true) = 'off'`
 
 const insertSQL = `
--- One ready message.
+-- One ready message. See citus.go for why it has no VALUES.
 INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
-VALUES ($1::int, $2::text::uuid, $3::text, $4::text, $5::bigint, $6::text, $7::text, $8::bytea, $9::text, $10::bigint, $11::int)`
+SELECT $1::int, $2::text::uuid, $3::text, $4::text, $5::bigint, $6::text, $7::text, $8::bytea, $9::text, $10::bigint, $11::int`
 
 const insertManySQL = `
 -- Many ready messages. The identity takes its numbers after the sort, so seq
@@ -171,17 +176,18 @@ WITH k AS (
 const reviseGivenSQL = `
 -- Like revise, but some keys have a first revision, $15. Writes nothing unless each of
 -- those is the next and every key has a row. The update sees the locked versions.
-WITH last AS (
-    SELECT n.messages, n.first, r.key_hash, r.key, r.revision
-    FROM unnest($12::bigint[], $13::text[], $14::bigint[], $15::bigint[]) AS n(key_hash, key, messages, first)
-    CROSS JOIN LATERAL (
-        SELECT key_hash, key, revision FROM {revision}, ` + thousandSQL + `
-        WHERE key_hash = n.key_hash AND key BETWEEN n.key AND n.key
-        ORDER BY key LIMIT 1 FOR UPDATE) AS r
-), fits AS (
-    SELECT count(*) FROM last
-    HAVING count(*) = cardinality($12::bigint[]) AND bool_and(first IN (0, revision + 1))
-), k AS (
+WITH k AS (
+    WITH last AS (
+        SELECT n.messages, n.first, r.key_hash, r.key, r.revision
+        FROM unnest($12::bigint[], $13::text[], $14::bigint[], $15::bigint[]) AS n(key_hash, key, messages, first)
+        CROSS JOIN LATERAL (
+            SELECT key_hash, key, revision FROM {revision}, ` + thousandSQL + `
+            WHERE key_hash = n.key_hash AND key BETWEEN n.key AND n.key
+            ORDER BY key LIMIT 1 FOR UPDATE) AS r
+    ), fits AS (
+        SELECT count(*) FROM last
+        HAVING count(*) = cardinality($12::bigint[]) AND bool_and(first IN (0, revision + 1))
+    )
     INSERT INTO {revision} AS r (key_hash, key, revision)
     SELECT key_hash, key, revision + messages FROM last WHERE EXISTS (SELECT FROM fits)
     ON CONFLICT (key_hash, key) DO UPDATE SET revision = excluded.revision
@@ -210,13 +216,11 @@ ORDER BY key LIMIT 1`
 
 const advanceSQL = `
 -- Waits for the row, then finds the revision in its newest version.
-WITH last AS (` + progressSQL + ` FOR UPDATE
-), next AS (
-    INSERT INTO {progress} (consumer, key_hash, key, revision)
-    SELECT $1::text, $2::bigint, $3::text, $4::bigint FROM last WHERE last.revision = $4::bigint - 1
-    ON CONFLICT (consumer, key_hash, key) DO UPDATE SET revision = excluded.revision
-)
-SELECT revision FROM last`
+INSERT INTO {progress} (consumer, key_hash, key, revision)
+SELECT $1::text, $2::bigint, $3::text, $4::bigint FROM (` + progressSQL + ` FOR UPDATE) AS last
+WHERE last.revision = $4::bigint - 1
+ON CONFLICT (consumer, key_hash, key) DO UPDATE SET revision = excluded.revision
+RETURNING revision - 1`
 
 const beginProgressSQL = `
 -- Waits for another transaction that has inserted the same, by the primary key.
@@ -431,14 +435,17 @@ WITH fence AS (
       AND seq BETWEEN (SELECT $7::bigint) AND (SELECT $8::bigint)
       AND ((seq, id) IN (SELECT unnest($5::bigint[]), unnest($6::uuid[]))) IS TRUE
     RETURNING *
-), kept AS (
-    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
-    FROM gone ORDER BY seq
+), kept AS (` + keepPublishedSQL + `
 )` + settledSQL
 
-// The statements below run after the fence, in its transaction. Each returns the keys whose
-// parked rows it changed.
+// keepPublishedSQL archives the ready rows in gone.
+const keepPublishedSQL = `
+    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
+    FROM gone ORDER BY seq`
+
+// The statements below run after the fence, in its transaction. Each returns the key of
+// every parked row that it changed.
 
 // These two select the rows of lane $1 that have the places $2 and the ids $3.
 const (
@@ -450,12 +457,9 @@ const (
 
 const publishParkedSQL = `
 -- By parked's primary key.
-WITH gone AS (
-    DELETE FROM {parked}
-    WHERE ` + namedParkedSQL + `
-    RETURNING key_hash
-)
-SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL`
+DELETE FROM {parked}
+WHERE ` + namedParkedSQL + `
+RETURNING key_hash`
 
 const publishParkedArchiveSQL = `
 -- By parked's primary key.
@@ -463,12 +467,11 @@ WITH gone AS (
     DELETE FROM {parked}
     WHERE ` + namedParkedSQL + `
     RETURNING *
-), kept AS (
-    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
-    FROM gone ORDER BY seq, pos
 )
-SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL`
+INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
+FROM gone ORDER BY seq, pos
+RETURNING key_hash`
 
 const expireSQL = `
 -- By ready's index on id. It changes no parked row, so it returns no keys.
@@ -487,12 +490,11 @@ WITH gone AS (
     DELETE FROM {parked}
     WHERE ` + namedParkedSQL + `
     RETURNING *
-), kept AS (
-    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', '` + dialect.ExpiredReason + `'
-    FROM gone ORDER BY seq, pos
 )
-SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL`
+INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', '` + dialect.ExpiredReason + `'
+FROM gone ORDER BY seq, pos
+RETURNING key_hash`
 
 // failureSQL selects the nth failure. Failures are sorted by place, so a binary search finds that of a row. A join that was
 // planned for few rows would compare all pairs.
@@ -505,33 +507,29 @@ WITH gone AS (
     DELETE FROM {ready}
     WHERE ` + namedReadySQL + `
     RETURNING *
-), kept AS (
-    INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
-        attempts, reason, blocking, state, available_at)
-    SELECT g.lane, g.seq, g.id, g.topic, g.key, g.key_hash, g.type, g.content_type, g.payload, g.headers, g.created_at, g.revision, g.replay,
-        f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
-        CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
-        CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
-    FROM gone AS g, LATERAL (` + failureSQL + `
-            FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
-    ORDER BY g.seq
 )
-SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL`
+INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
+    attempts, reason, blocking, state, available_at)
+SELECT g.lane, g.seq, g.id, g.topic, g.key, g.key_hash, g.type, g.content_type, g.payload, g.headers, g.created_at, g.revision, g.replay,
+    f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
+    CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+    CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
+FROM gone AS g, LATERAL (` + failureSQL + `
+        FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
+ORDER BY g.seq
+RETURNING key_hash`
 
 const failParkedSQL = `
 -- By parked's primary key.
-WITH changed AS (
-    UPDATE {parked} AS p
-    SET parked_at = clock_timestamp(), (attempts, reason, blocking, state, available_at) = (
-        SELECT f.attempts, f.reason, f.blocking AND p.key_hash IS NOT NULL,
-            CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
-            CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
-        FROM (` + failureSQL + `
-            FROM array_position($3::uuid[], p.id, width_bucket(p.pos - 1, $2::bigint[]) + 1) AS nth) AS f)
-    WHERE ` + namedParkedSQL + `
-    RETURNING p.key_hash
-)
-SELECT DISTINCT key_hash FROM changed WHERE key_hash IS NOT NULL`
+UPDATE {parked} AS p
+SET parked_at = clock_timestamp(), (attempts, reason, blocking, state, available_at) = (
+    SELECT f.attempts, f.reason, f.blocking AND p.key_hash IS NOT NULL,
+        CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+        CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
+    FROM (` + failureSQL + `
+        FROM array_position($3::uuid[], p.id, width_bucket(p.pos - 1, $2::bigint[]) + 1) AS nth) AS f)
+WHERE ` + namedParkedSQL + `
+RETURNING p.key_hash`
 
 const holdSQL = `
 -- By ready's index on id.
@@ -539,12 +537,11 @@ WITH gone AS (
     DELETE FROM {ready}
     WHERE ` + namedReadySQL + `
     RETURNING *
-), kept AS (
-    INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
-    FROM gone ORDER BY seq
 )
-SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL`
+INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
+FROM gone ORDER BY seq
+RETURNING key_hash`
 
 const promoteSQL = `
 -- Makes the first row of each key its head again. Two rows a key are looked
@@ -633,8 +630,10 @@ const swapAllSQL = `
 -- a row in the primary key, the newest mostly last. So the scan runs backward and stops at the first visible one.
 -- With = in place of BETWEEN, the planner would drop that order. Without the series, it would expect
 -- one row, see no gain in stopping early, and sort all versions.
+-- The coalesce changes nothing, but Citus 13.2 crashes if a new value is a bare array element.
 UPDATE {control}
-SET number = ($4::bigint[])[array_position($2::text[], name)], value = ($5::text[])[array_position($2::text[], name)]
+SET number = coalesce(($4::bigint[])[array_position($2::text[], name)], number),
+    value = coalesce(($5::text[])[array_position($2::text[], name)], value)
 WHERE ctid = ANY (ARRAY(
     SELECT e.ctid FROM unnest($2::text[], $3::bigint[]) AS n (name, number), LATERAL (
         SELECT ctid, number FROM {control}, generate_series(1, 1000)
@@ -714,20 +713,17 @@ UPDATE {parked} SET headers = $1::text, payload = $2::bytea WHERE pos = $3::bigi
 const requeueSQL = `
 -- Runs under the lane row's lock. A dead row with a key becomes held, and promote then
 -- chooses the head. Skips rows that are already due, so repeated calls terminate.
-WITH changed AS (
-    UPDATE {parked} AS p
-    SET state = CASE WHEN p.state <> 'dead' THEN p.state WHEN p.key_hash IS NULL THEN 'retry' ELSE 'held' END,
-        available_at = CASE WHEN p.state <> 'dead' OR p.key_hash IS NULL THEN clock_timestamp() END,
-        blocking = p.blocking AND p.state <> 'dead',
-        attempts = CASE WHEN p.state <> 'dead' THEN p.attempts ELSE 0 END
-    WHERE p.pos = ANY (ARRAY(
-        SELECT p.pos FROM {parked} AS p
-        WHERE p.lane = $1::int AND (p.state = 'dead' OR p.available_at > statement_timestamp()){filter}
-        ORDER BY p.seq, p.pos
-        LIMIT $2::bigint))
-    RETURNING p.key_hash
-)
-SELECT key_hash, count(*) FROM changed GROUP BY key_hash`
+UPDATE {parked} AS p
+SET state = CASE WHEN p.state <> 'dead' THEN p.state WHEN p.key_hash IS NULL THEN 'retry' ELSE 'held' END,
+    available_at = CASE WHEN p.state <> 'dead' OR p.key_hash IS NULL THEN clock_timestamp() END,
+    blocking = p.blocking AND p.state <> 'dead',
+    attempts = CASE WHEN p.state <> 'dead' THEN p.attempts ELSE 0 END
+WHERE p.pos = ANY (ARRAY(
+    SELECT p.pos FROM {parked} AS p
+    WHERE p.lane = $1::int AND (p.state = 'dead' OR p.available_at > statement_timestamp()){filter}
+    ORDER BY p.seq, p.pos
+    LIMIT $2::bigint))
+RETURNING p.key_hash`
 
 const discardLanesSQL = `
 -- The lanes with rows to discard. Locks nothing.
@@ -746,13 +742,12 @@ WITH gone AS (
         ORDER BY p.pos
         LIMIT $2::bigint))
     RETURNING *
-), kept AS (
-    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
-        CASE WHEN state = 'scheduled' THEN '` + donereason.DueMark + `' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
-    FROM gone ORDER BY seq, pos
 )
-SELECT key_hash, count(*) FROM gone GROUP BY key_hash`
+INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
+    CASE WHEN state = 'scheduled' THEN '` + donereason.DueMark + `' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
+FROM gone ORDER BY seq, pos
+RETURNING key_hash`
 
 const findReadySQL = `
 -- Along ready's primary key, or its index on id. Locks nothing.
@@ -768,12 +763,10 @@ WITH gone AS (
     WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
     RETURNING *
-), kept AS (
-    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
-    FROM gone ORDER BY seq
 )
-SELECT count(*) FROM gone`
+INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
+FROM gone ORDER BY seq`
 
 // chosenToReplay selects the done rows d for a replay. $1 and $2 are the cursor, $3 is the
 // end of the window, and $5 is when the replay began.
@@ -790,16 +783,13 @@ const chosenToReplay = `
     ORDER BY d.done_at, d.pos
     LIMIT $4::bigint`
 
-const replaySQL = `
--- Reads one range of done's primary key, or its index on id. Inserts like a producer and
--- locks no lane. The replay count exceeds that of all the id's done rows (by done_id), so
--- each replay is distinct. Waiting messages are skipped by a lookup in ready's index on id
--- and parked_id. A conflict clause is not enough: a row with the same count stops
--- conflicting once it leaves ready.
+const replayBatchSQL = `
 WITH batch AS MATERIALIZED (
     SELECT d.done_at, d.pos, d.lane, d.id, d.topic, d.key, d.key_hash, d.type, d.content_type, d.payload, d.headers, d.created_at, d.revision
     FROM {done} AS d` + chosenToReplay + `
-), replayed AS (
+)`
+
+const insertReplaySQL = `
     INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
     SELECT b.lane, b.id, b.topic, b.key, b.key_hash, b.type, b.content_type, b.payload, b.headers, b.created_at, b.revision,
         1 + (SELECT max(o.replay) FROM {done} AS o WHERE o.id = b.id)
@@ -807,7 +797,14 @@ WITH batch AS MATERIALIZED (
     WHERE NOT EXISTS (SELECT FROM {parked} AS p WHERE p.id = b.id)
       AND NOT EXISTS (SELECT FROM {ready} AS r WHERE r.id = b.id)
     ORDER BY b.done_at, b.pos
-    ON CONFLICT (id) DO NOTHING
+    ON CONFLICT (id) DO NOTHING`
+
+const replaySQL = `
+-- Reads one range of done's primary key, or its index on id. Inserts like a producer and
+-- locks no lane. The replay count exceeds that of all the id's done rows (by done_id), so
+-- each replay is distinct. Waiting messages are skipped by a lookup in ready's index on id
+-- and parked_id. A conflict clause is not enough: a row with the same count stops
+-- conflicting once it leaves ready.` + replayBatchSQL + `, replayed AS (` + insertReplaySQL + `
     RETURNING id
 ), last AS (
     SELECT done_at, pos FROM batch ORDER BY done_at DESC, pos DESC LIMIT 1
@@ -868,15 +865,20 @@ const recordSQL = `
 INSERT INTO {inbox} (consumer, message_id) VALUES ($1::text, $2::text)
 ON CONFLICT (consumer, message_id) DO NOTHING`
 
-const recordTrackedSQL = recordSQL + `
-RETURNING txid_current()`
+const recordTrackedSQL = `
+WITH fresh AS (` + recordSQL + `
+RETURNING 1)
+SELECT txid_current() FROM fresh`
 
 const recordAllSQL = `
 -- Like record. It inserts in the order of the list, and returns the ids that are new.
-INSERT INTO {inbox} (consumer, message_id)
-SELECT $1::text, n.id FROM unnest($2::text[]) WITH ORDINALITY AS n (id, nth) ORDER BY n.nth
-ON CONFLICT (consumer, message_id) DO NOTHING
-RETURNING message_id, txid_current()`
+WITH fresh AS (
+    INSERT INTO {inbox} (consumer, message_id)
+    SELECT $1::text, n.id FROM unnest($2::text[]) WITH ORDINALITY AS n (id, nth) ORDER BY n.nth
+    ON CONFLICT (consumer, message_id) DO NOTHING
+    RETURNING message_id
+)
+SELECT message_id, txid_current() FROM fresh`
 
 const survivesSQL = `
 -- It reads no table, so it adds no conflicts between serializable transactions.
@@ -900,11 +902,14 @@ SELECT 1 WHERE ($3::bigint = 0 OR EXISTS (SELECT FROM {lane} WHERE lane = $1::in
 const recordAfterSQL = `
 -- Under the lease, inserts the ids of the witness and then $6. A missing id of the witness returns 0.
 -- At SERIALIZABLE, reading them instead would conflict with the inserts of other handlers.
-INSERT INTO {inbox} (consumer, message_id)
-SELECT $4::text, unnest((SELECT $5::text[] || $6::text))
-FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
-ON CONFLICT (consumer, message_id) DO NOTHING
-RETURNING CASE WHEN message_id = ANY ($5::text[]) THEN 0 ELSE txid_current() END`
+WITH fresh AS (
+    INSERT INTO {inbox} (consumer, message_id)
+    SELECT $4::text, unnest((SELECT $5::text[] || $6::text))
+    FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+    ON CONFLICT (consumer, message_id) DO NOTHING
+    RETURNING message_id
+)
+SELECT CASE WHEN message_id = ANY ($5::text[]) THEN 0 ELSE txid_current() END FROM fresh`
 
 const recordedSQL = `
 -- By the primary key.
@@ -1348,8 +1353,9 @@ type statements struct {
 	discard, findReady, replay, replayable      sqlstore.Filtered
 }
 
-func render(t dialect.Tables) statements {
-	x := func(text string) string { return statement(text, t) }
+// render fills the table names into all statements, after adapt has changed them for a variant.
+func render(t dialect.Tables, adapt *strings.Replacer) statements {
+	x := func(text string) string { return statement(adapt.Replace(text), t) }
 	f := func(text string) sqlstore.Filtered { return sqlstore.Split(text, x) }
 	return statements{
 		poll: x(pollSQL), lastSeq: x(lastSeqSQL), horizon: x(horizonSQL), pending: x(pendingSQL), claim: x(claimSQL), extend: x(extendSQL), release: x(releaseSQL),

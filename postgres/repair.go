@@ -12,7 +12,7 @@ import (
 // Repairs implements [optional.Repairer].
 func (s *store) Repairs() optional.Repairs {
 	keys := s.Keys()
-	keys.Read, keys.Write = repairTx, repairTx
+	keys.Read, keys.Write = s.repairTx, s.repairTx
 	// With a known limit and old statistics, the planner would sort the rest of the table for each page.
 	keys.Limit = "SELECT %s LIMIT (SELECT %d)"
 	return optional.Repairs{
@@ -31,6 +31,6 @@ func (s *store) Repairs() optional.Repairs {
 const repairSettingsSQL = `SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true),
     set_config('idle_in_transaction_session_timeout', '30s', true)`
 
-func repairTx(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
-	return withSettings(ctx, db, repairSettingsSQL, do)
+func (s *store) repairTx(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
+	return s.withSettings(ctx, db, repairSettingsSQL, do)
 }

@@ -102,18 +102,24 @@ func (s *store) LastRevision(ctx context.Context, tx dialect.Tx, at dialect.Revi
 	return last.V, err
 }
 
-// Advance takes one statement, or two for the first revision of a key.
+// Advance takes one statement for the next revision of a known key, and two for the first revision of a new one.
 func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at dialect.Revision) (int64, error) {
 	for {
 		last, err := lookUp(ctx, tx, s.sql.advance, consumer, at.KeyHash, at.Key, at.Number)
-		if err != nil || last.Valid || at.Number != 1 {
+		if err != nil || last.Valid {
 			return last.V, err
 		}
-		n, err := exec(ctx, tx, s.sql.beginProgress, consumer, at.KeyHash, at.Key)
-		if err != nil || n == 1 {
-			return 0, err
+		if at.Number == 1 {
+			n, err := exec(ctx, tx, s.sql.beginProgress, consumer, at.KeyHash, at.Key)
+			if err != nil || n == 1 {
+				return 0, err
+			}
 		}
-		// Another transaction created the key's row between the two statements. Try again.
+		last, err = lookUp(ctx, tx, toPrimary(s.sql.progress), consumer, at.KeyHash, at.Key)
+		if err != nil || last.V != at.Number-1 {
+			return last.V, err
+		}
+		// Another transaction created the key's row between the statements. Try again.
 	}
 }
 

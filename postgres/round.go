@@ -75,10 +75,7 @@ const settleRoundSQL = settleRoundWith + `
 
 const settleRoundArchiveSQL = settleRoundWith + `
     RETURNING *
-), kept AS (
-    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
-    FROM gone ORDER BY seq
+), kept AS (` + keepPublishedSQL + `
 )` + settledSQL
 
 // ReadRound implements [dialect.Rounder]. A lane's rows end before one that exceeds an even
@@ -88,7 +85,7 @@ func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (
 	if len(r.Lanes) == 1 && len(r.Skip) <= fewSkipped {
 		read = s.readLane
 	}
-	found, err := read(ctx, db, r, limit)
+	found, err := s.inCommitOrder(ctx, db, r.Lanes, func(q *statements) ([]dialect.Row, error) { return read(ctx, db, q, r, limit) })
 	if err != nil {
 		return nil, nil, err
 	}
@@ -105,26 +102,31 @@ func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (
 	return rows, more, nil
 }
 
-func (s *store) readLanes(ctx context.Context, db dialect.DB, r dialect.Round, limit int) ([]dialect.Row, error) {
-	lanes := make([]int32, len(r.Lanes))
-	for i, lane := range r.Lanes {
-		lanes[i] = int32(lane) //nolint:gosec // below MaxLanes
-	}
+func (s *store) readLanes(ctx context.Context, db dialect.DB, q *statements, r dialect.Round, limit int) ([]dialect.Row, error) {
+	lanes := laneArray(r.Lanes)
 	skipped := refs(sqlstore.ByPlace(r.Skip))
-	return messages(ctx, s.on(db), batchOf{0, dialect.Limit{Rows: limit * len(lanes)}, roundColumns, decodeRound}, s.sql.readRound,
+	return messages(ctx, s.on(db), batchOf{0, dialect.Limit{Rows: limit * len(lanes)}, roundColumns, decodeRound}, q.readRound,
 		lanes, r.Floors.Lanes, r.Floors.Server, skipped[0], skipped[1], limit, r.Bytes/int64(limit))
+}
+
+func laneArray(lanes []int) []int32 {
+	list := make([]int32, len(lanes))
+	for i, lane := range lanes {
+		list[i] = int32(lane) //nolint:gosec // below MaxLanes
+	}
+	return list
 }
 
 // fewSkipped is the most skipped rows that are cheaper to read and discard than to exclude in SQL.
 const fewSkipped = 8
 
 // readLane reads a single lane, as after a wake-up. Its statement starts a little faster than that of readLanes.
-func (s *store) readLane(ctx context.Context, db dialect.DB, r dialect.Round, limit int) ([]dialect.Row, error) {
+func (s *store) readLane(ctx context.Context, db dialect.DB, q *statements, r dialect.Round, limit int) ([]dialect.Row, error) {
 	lane, floor, most := r.Lanes[0], int64(0), limit+len(r.Skip)
 	if lane < len(r.Floors.Lanes) {
 		floor = r.Floors.Lanes[lane]
 	}
-	rows, err := messages(ctx, s.on(db), batchOf{lane, dialect.Limit{Rows: most}, readyColumns, decodeReady}, s.sql.readySmall,
+	rows, err := messages(ctx, s.on(db), batchOf{lane, dialect.Limit{Rows: most}, readyColumns, decodeReady}, q.readySmall,
 		lane, floor, most, r.Bytes/int64(limit), r.Floors.Server)
 	return slices.DeleteFunc(rows, func(row dialect.Row) bool { return slices.Contains(r.Skip, row.Ref()) }), err
 }
@@ -137,48 +139,63 @@ func leading(rows []dialect.Row, match func(*dialect.Row) bool) (n int) {
 	return n
 }
 
-// SettleRound implements [dialect.Rounder] with one statement, unless it has a guard.
-func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duration, archive bool, lanes []dialect.Delivered) ([]int, error) {
-	var (
-		leased, laneOfRow []int32
-		owners            []string
-		epochs            []int64
-		rows              []dialect.Ref
-	)
-	for _, d := range lanes {
-		lane := int32(d.Lane) //nolint:gosec // below MaxLanes
-		leased, owners, epochs = append(leased, lane), append(owners, d.Owner), append(epochs, d.Epoch)
-		for _, row := range d.Rows {
-			laneOfRow, rows = append(laneOfRow, lane), append(rows, row)
-		}
+// SettleRound implements [dialect.Rounder] with one statement, unless it has a guard or archives on Citus.
+func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duration, archive bool, lanes []dialect.Delivered) (settled []int, err error) {
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return nil, err
 	}
-	text, named := s.sql.settleRound, refs(rows)
-	if archive {
-		text = s.sql.settleRoundArchive
+	text, rows := v.sql.settleRound, lanes
+	archiveApart := archive && v.citus
+	if archiveApart {
+		rows = nil
+	} else if archive {
+		text = v.sql.settleRoundArchive
 	}
-	settled, err := s.settleLanes(ctx, db, text, leased, owners, epochs, sqlstore.Micros(ttl), laneOfRow, named[0], named[1])
+	args := append(leaseArgs(lanes, ttl), rowArgs(rows)...)
+	guard := dialect.GuardOf(ctx)
+	if guard == nil && !archiveApart {
+		settled, err = byIndex(ctx, s.on(db), text, args...)
+	} else {
+		_, err = inTx(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
+			settled, err = fenceIn(ctx, tx, text, args)
+			if err == nil && archiveApart {
+				err = s.archiveOnCitus(ctx, tx, lanes, settled)
+			}
+			if err != nil {
+				return false, err
+			}
+			return true, guard.Run(ctx, tx)
+		})
+	}
 	if err != nil {
 		return nil, settleError(err)
 	}
 	return settled, nil
 }
 
-// settleLanes runs the statement of a round, and its guard.
-func (s *store) settleLanes(ctx context.Context, db dialect.DB, text string, args ...any) (settled []int, err error) {
-	guard := dialect.GuardOf(ctx)
-	if guard == nil {
-		return byIndex(ctx, s.on(db), text, args...)
+// leaseArgs returns arrays of the lanes, owners and epochs, and then ttl.
+func leaseArgs(lanes []dialect.Delivered, ttl time.Duration) []any {
+	var leased []int
+	var owners []string
+	var epochs []int64
+	for _, d := range lanes {
+		leased = append(leased, d.Lane)
+		owners = append(owners, d.Owner)
+		epochs = append(epochs, d.Epoch)
 	}
-	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		err := run(ctx, tx, noScanSQL)
-		if err != nil {
-			return false, err
+	return []any{laneArray(leased), owners, epochs, sqlstore.Micros(ttl)}
+}
+
+// rowArgs returns arrays of the rows' lanes, places and ids.
+func rowArgs(lanes []dialect.Delivered) []any {
+	var laneOfRow []int
+	var rows []dialect.Ref
+	for _, d := range lanes {
+		for _, row := range d.Rows {
+			laneOfRow = append(laneOfRow, d.Lane)
+			rows = append(rows, row)
 		}
-		settled, err = query(ctx, tx, sqlstore.One[int], text, args...)
-		if err != nil {
-			return false, err
-		}
-		return true, guard(ctx, tx)
-	})
-	return settled, err
+	}
+	return append([]any{laneArray(laneOfRow)}, refs(rows)...)
 }

@@ -24,12 +24,27 @@ var indexNames = [sqlstore.Newest][]string{{
 
 // Steps returns the DDL. A named schema is not part of it: it must exist.
 func (s *store) Steps() []dialect.Step {
-	steps := sqlstore.Steps(files, func(text string) string {
-		return s.name(strings.ReplaceAll(text, "{lane_fits}", laneFits(s.tables.Lanes)))
-	})
-	// This script has the names inside dollar quotes.
-	steps[0].SQL += dialect.Expand(sqlstore.Script(files, "schema/compression.sql"), s.tables, escape)
+	steps := sqlstore.Steps(files, s.expandStep)
+	steps[0].SQL += s.compression()
 	return steps
+}
+
+// stepStatements returns the statements of a step.
+func (s *store) stepStatements(version int) []string {
+	list := sqlstore.Statements(sqlstore.StepScript(files, version), s.expandStep)
+	if version == 1 {
+		list = append(list, s.compression())
+	}
+	return list
+}
+
+func (s *store) expandStep(text string) string {
+	return s.name(strings.ReplaceAll(text, "{lane_fits}", laneFits(s.tables.Lanes)))
+}
+
+// compression returns the end of the first step. It has the names inside dollar quotes.
+func (s *store) compression() string {
+	return dialect.Expand(sqlstore.Script(files, "schema/compression.sql"), s.tables, escape)
 }
 
 // laneFits returns the check that a row's lane matches its key hash, if it has one. A power

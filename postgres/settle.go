@@ -18,19 +18,28 @@ import (
 // Otherwise it takes a transaction.
 func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (_ bool, err error) {
 	defer func() { err = settleError(err) }()
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return false, err
+	}
 	guard := dialect.GuardOf(ctx)
 	others := len(t.PublishedParked) + len(t.Hold) + len(t.Failed) + len(t.FailedParked) + len(t.Expired) + len(t.ExpiredParked)
-	text, args := s.settleStatement(lease, ttl, t)
-	if others == 0 && guard == nil {
+	withFence := t
+	archiveApart := t.Archive && v.citus
+	if archiveApart {
+		withFence = dialect.Settlement{}
+	}
+	text, args := settleStatement(v.sql, lease, ttl, withFence)
+	if others == 0 && guard == nil && !archiveApart {
 		lanes, err := byIndex(ctx, s.on(db), text, args...)
 		return len(lanes) > 0 && err == nil, err
 	}
 	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		if err := run(ctx, tx, noScanSQL); err != nil {
-			return false, err
+		fenced, err := fenceIn(ctx, tx, text, args)
+		if err == nil && archiveApart {
+			err = s.archiveOnCitus(ctx, tx, []dialect.Delivered{{Lease: lease, Rows: t.Published}}, fenced)
 		}
-		ok, err := query1(ctx, tx, []any{new(int)}, text, args...)
-		if err != nil || !ok {
+		if err != nil || len(fenced) == 0 {
 			return false, err
 		}
 		if err := guard.Run(ctx, tx); err != nil {
@@ -41,15 +50,23 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 				return false, err
 			}
 		}
-		return true, s.settleParked(ctx, tx, lease.Lane, t)
+		return true, settleParked(ctx, tx, v.sql, lease.Lane, t)
 	})
 }
 
+// fenceIn runs a statement that ends in settledSQL as the first of tx, and returns its lanes.
+func fenceIn(ctx context.Context, tx *sql.Tx, text string, args []any) ([]int, error) {
+	if err := run(ctx, tx, noScanSQL); err != nil {
+		return nil, err
+	}
+	return query(ctx, tx, sqlstore.One[int], text, args...)
+}
+
 // settleStatement returns the statement that runs the fence and settles the published ready rows.
-func (s *store) settleStatement(lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (text string, args []any) {
-	text = s.sql.settle
+func settleStatement(q *statements, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (text string, args []any) {
+	text = q.settle
 	if t.Archive {
-		text = s.sql.settleArchive
+		text = q.settleArchive
 	}
 	named := refs(t.Published)
 	var least, greatest any // NULL if there are no rows
@@ -60,10 +77,10 @@ func (s *store) settleStatement(lease dialect.Lease, ttl time.Duration, t dialec
 }
 
 // settleParked changes the parked rows and then updates their keys' heads.
-func (s *store) settleParked(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) error {
-	publishParked := s.sql.publishParked
+func settleParked(ctx context.Context, tx *sql.Tx, q *statements, lane int, t dialect.Settlement) error {
+	publishParked := q.publishParked
 	if t.Archive {
-		publishParked = s.sql.publishParkedArchive
+		publishParked = q.publishParkedArchive
 	}
 	steps := []struct {
 		rows int
@@ -71,38 +88,53 @@ func (s *store) settleParked(ctx context.Context, tx *sql.Tx, lane int, t dialec
 		args []any
 	}{
 		{len(t.PublishedParked), publishParked, refs(t.PublishedParked)},
-		{len(t.ExpiredParked), s.sql.expireParked, refs(t.ExpiredParked)},
-		{len(t.Failed), s.sql.fail, failures(t.Failed)},
-		{len(t.FailedParked), s.sql.failParked, failures(t.FailedParked)},
-		{len(t.Hold), s.sql.hold, refs(t.Hold)},
+		{len(t.ExpiredParked), q.expireParked, refs(t.ExpiredParked)},
+		{len(t.Failed), q.fail, failures(t.Failed)},
+		{len(t.FailedParked), q.failParked, failures(t.FailedParked)},
+		{len(t.Hold), q.hold, refs(t.Hold)},
 	}
 	var keys []int64
 	for _, step := range steps {
 		if step.rows == 0 {
 			continue
 		}
-		changed, err := query(ctx, tx, sqlstore.One[int64], step.text, append([]any{lane}, step.args...)...)
+		changed, _, err := changeParked(ctx, tx, step.text, append([]any{lane}, step.args...)...)
 		if err != nil {
 			return err
 		}
 		keys = append(keys, changed...)
 	}
-	return s.chooseHeads(ctx, tx, lane, keys, sqlstore.Parks(t))
+	return chooseHeads(ctx, tx, q, lane, keys, sqlstore.Parks(t))
+}
+
+// changeParked runs a statement that returns the key of each row that it changes. Rows without a key are only counted.
+func changeParked(ctx context.Context, tx *sql.Tx, text string, args ...any) (keys []int64, rows int, err error) {
+	changed, err := query(ctx, tx, sqlstore.One[sql.Null[int64]], text, args...)
+	for _, key := range changed {
+		if key.Valid {
+			keys = append(keys, key.V)
+		}
+	}
+	return keys, len(changed), err
 }
 
 // promote makes the first row of each key its head. The caller holds the lane row's lock, and has run noScanSQL.
 func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
+	v, err := s.variant(ctx, tx)
+	if err != nil {
+		return err
+	}
 	const mayDemote = true
-	return s.chooseHeads(ctx, tx, lane, keys, mayDemote)
+	return chooseHeads(ctx, tx, v.sql, lane, keys, mayDemote)
 }
 
 // chooseHeads is promote, and saves a lookup for each key if no head can need demoting.
-func (s *store) chooseHeads(ctx context.Context, tx *sql.Tx, lane int, keys []int64, mayDemote bool) error {
+func chooseHeads(ctx context.Context, tx *sql.Tx, q *statements, lane int, keys []int64, mayDemote bool) error {
 	if len(keys) == 0 {
 		return nil
 	}
 	slices.Sort(keys)
-	_, err := exec(ctx, tx, s.sql.promote, lane, slices.Compact(keys), mayDemote)
+	_, err := exec(ctx, tx, q.promote, lane, slices.Compact(keys), mayDemote)
 	return err
 }
 

@@ -39,7 +39,7 @@ func (s *store) ViewContent(ctx context.Context, db dialect.DB, id [16]byte, pay
 
 func (s *store) ViewWaits(ctx context.Context, db dialect.DB) (waits []dialect.Wait, err error) {
 	_, err = inTx(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
-		err = run(ctx, tx, s.sql.indexOrder)
+		err = s.set(ctx, tx, s.sql.indexOrder)
 		if err == nil {
 			waits, err = query(ctx, tx, sqlstore.WaitColumns, s.sql.viewWaits)
 		}

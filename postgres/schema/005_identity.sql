@@ -7,5 +7,7 @@
 -- PostgreSQL 13.
 ALTER TABLE {meta} ADD COLUMN IF NOT EXISTS outbox_id uuid;
 ALTER TABLE {meta} ALTER COLUMN outbox_id SET DEFAULT md5(random()::text || clock_timestamp()::text)::uuid;
-UPDATE {meta} SET outbox_id = DEFAULT WHERE outbox_id IS NULL;
+-- This sets the default in the existing row. Citus would refuse that in an UPDATE.
+INSERT INTO {meta} (version, lanes) SELECT version, lanes FROM {meta} WHERE outbox_id IS NULL
+ON CONFLICT (one) DO UPDATE SET outbox_id = excluded.outbox_id;
 UPDATE {meta} SET step = 5;

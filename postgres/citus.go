@@ -1,0 +1,113 @@
+package postgres
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// On Citus, the coordinator takes each statement and sends it to the node that holds the tables. That adds these rules:
+//
+//   - An UPDATE, a DELETE and a RETURNING clause may call no volatile function.
+//   - An INSERT inside WITH must not read another part of that WITH. Citus would send those rows to every worker,
+//     and fail if any is down. This file splits the statements that do so.
+//   - A message is inserted by INSERT ... SELECT, which Citus commits in two phases. After INSERT ... VALUES, the worker
+//     would commit first. A crash of the coordinator could then set the sequence back, below a committed seq.
+//   - The second phase can be late; see citus_commits.go.
+
+// forCitus adapts a statement to Citus.
+var forCitus = strings.NewReplacer(
+	"THEN clock_timestamp() END", "THEN (SELECT statement_timestamp()) END", // a CASE may not even call a stable function
+	"clock_timestamp()", "statement_timestamp()",
+	asynchronousSQL, "",
+	serverSQL, "0", // there are no floors
+)
+
+// onTablesNodeSQL ends a SELECT without tables, and makes Citus run it once on the node that holds the outbox.
+const onTablesNodeSQL = ` FROM (SELECT count(*) FROM {lane}) AS here`
+
+const citusArchiveSQL = `
+-- Runs after the fence. Rows are found by ready's index on id.
+WITH gone AS (
+    DELETE FROM {ready}
+    WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[])))
+      AND ((lane, seq, id) IN (SELECT unnest($1::int[]), unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    RETURNING *
+)` + keepPublishedSQL
+
+// archiveOnCitus moves the delivered rows of the fenced lanes to done.
+func (s *store) archiveOnCitus(ctx context.Context, tx *sql.Tx, lanes []dialect.Delivered, fenced []int) error {
+	lanes = slices.DeleteFunc(slices.Clone(lanes), func(d dialect.Delivered) bool {
+		return len(d.Rows) == 0 || !slices.Contains(fenced, d.Lane)
+	})
+	if len(lanes) == 0 {
+		return nil
+	}
+	return run(ctx, tx, statement(citusArchiveSQL, s.tables), rowArgs(lanes)...)
+}
+
+const citusFenceSQL = `
+SELECT lane FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint FOR UPDATE`
+
+const citusLockDueSQL = `
+-- By parked_due_at. Rows that an open transaction has canceled are skipped.
+SELECT p.pos FROM {parked} AS p
+WHERE p.lane = $1::int AND p.state = 'scheduled' AND p.available_at <= statement_timestamp()
+ORDER BY p.available_at, p.pos LIMIT $2::bigint
+FOR UPDATE SKIP LOCKED`
+
+const citusCopyDueSQL = `
+INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
+SELECT lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
+FROM {parked} WHERE pos = ANY ($1::bigint[]) ORDER BY available_at, pos
+ON CONFLICT (id) DO NOTHING
+RETURNING id`
+
+const citusDeleteDueSQL = `
+-- $2 holds the ids that were copied. The other messages die, as in surface.
+WITH due AS (
+    DELETE FROM {parked} WHERE pos = ANY ($1::bigint[]) RETURNING *
+)
+INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, reason)
+SELECT lane, nextval(pg_get_serial_sequence($3::text, 'seq')::regclass),
+    id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'dead', $4::text
+FROM due WHERE (id = ANY ($2::text[]::uuid[])) IS NOT TRUE ORDER BY available_at, pos`
+
+// surfaceOnCitus does the work of surfaceSQL.
+func (s *store) surfaceOnCitus(ctx context.Context, tx *sql.Tx, lease dialect.Lease, limit int) (moved int, held bool, err error) {
+	x := func(text string) string { return statement(text, s.tables) }
+	held, err = query1(ctx, tx, []any{new(int)}, x(citusFenceSQL), lease.Lane, lease.Owner, lease.Epoch)
+	if !held {
+		return 0, false, err
+	}
+	due, err := query(ctx, tx, sqlstore.One[int64], x(citusLockDueSQL), lease.Lane, limit)
+	if err != nil || len(due) == 0 {
+		return 0, true, err
+	}
+	copied, err := query(ctx, tx, sqlstore.One[string], x(citusCopyDueSQL), due)
+	if err != nil {
+		return 0, false, err
+	}
+	err = run(ctx, tx, x(citusDeleteDueSQL), due, copied, s.name("{ready}"), sqlstore.SurfacedTwice)
+	return len(copied), true, err
+}
+
+// citusReplaySQL is replaySQL without the cursor, which replayableSQL reads first. The batch may then end
+// later than the cursor, but never earlier. The next batch skips what is already replayed.
+const citusReplaySQL = replayBatchSQL + insertReplaySQL
+
+// replayOnCitus copies one batch of a replay.
+func (s *store) replayOnCitus(ctx context.Context, db dialect.DB, f *sqlstore.Where, from dialect.Cursor, limit int) (replayed, error) {
+	batch, err := s.replayBatch(ctx, db, s.sql.replayable, f, from, limit)
+	if err != nil {
+		return batch, err
+	}
+	insert := sqlstore.Split(citusReplaySQL, func(text string) string { return statement(text, s.tables) })
+	n, err := exec(ctx, s.on(db), insert.Numbered(f, "$", 5), replayArgs(f, from, limit)...)
+	batch.messages = int(n)
+	return batch, err
+}
