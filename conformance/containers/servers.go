@@ -31,7 +31,7 @@ func envImage(engine, version string) string {
 // programs are the names that OUTBOX_REQUIRE may list besides engines. A test that needs a program looks for it itself.
 var programs = []string{
 	"artemis", "chromium", "docker", "fish", "java", "kafka", "mandoc", "moto", "node", "python", "pgbouncer", "promtool", "rabbitmq", "redis-server", "redpanda", "systemd-analyze", "zsh",
-	"clusters", "dump-tools", "go-image", "history", "oracle-standin", "pg_ctl", "pubsub-emulator", "redis-8", "routines", "sqlserver-standin",
+	"citus", "clusters", "dump-tools", "go-image", "history", "oracle-standin", "pg_ctl", "pubsub-emulator", "redis-8", "routines", "sqlserver-standin",
 }
 
 // A fleet holds this process's servers for one engine.
@@ -190,6 +190,9 @@ func chosen(want, engine string, images []image) (some []image, left string, err
 	wanted := make(map[string]bool) // keyed by version; "" means all versions
 	for entry := range strings.SplitSeq(want, ",") {
 		name, version, _ := strings.Cut(strings.TrimSpace(entry), ":")
+		if strings.TrimSpace(entry) == "citus" { // its tests start their own containers
+			continue
+		}
 		e, known := engines[name]
 		if !known || version != "" && !slices.ContainsFunc(e.images, func(i image) bool { return i.version == version }) {
 			return nil, "", fmt.Errorf("%s names %q, which is neither an engine nor one of its versions with a colon before it", envContainers, strings.TrimSpace(entry))
