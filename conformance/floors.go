@@ -145,3 +145,16 @@ func (w *floorWatch) awaitFloors(endSnapshot func()) (floor int64) {
 	w.t.inconclusive("the floors cannot rise, probably because another session keeps a write open")
 	return 0
 }
+
+// skipIfFloorsAreOff skips the scenario if the engine has floors, but not on this server.
+func (t *trial) skipIfFloorsAreOff() {
+	sweeper, ok := dialect.As[dialect.Sweeper](t.store())
+	if !ok {
+		return
+	}
+	h, err := sweeper.Horizon(t.ctx, t.db, dialect.Floors{})
+	t.must(err, "read a horizon")
+	if h == (dialect.Horizon{}) {
+		t.skip("", "the engine turns floors off on this server, so reads slow down while an old snapshot is open")
+	}
+}

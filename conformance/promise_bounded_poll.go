@@ -37,6 +37,7 @@ var oldSnapshotOpen = Scenario{
 	Promise: "polls do not go on reading the settled messages that an open snapshot keeps; nor do batches, if the engine sees every open transaction",
 	run: func(t *trial) {
 		plain, n := t.second(), t.size(10_000, 4000)
+		t.skipIfFloorsAreOff()
 		end := t.openSnapshot()
 		watch := &floorWatch{Dialect: t.target.Dialect, t: t}
 		r := t.startWith(relayWith{dialect: watch, config: func(c *relay.Config) {

@@ -7,7 +7,8 @@ import "context"
 // start above the lane's floor: a seq at or below which nothing is ready and nothing can be added. The relay derives
 // floors from two horizons. An engine may use just the lowest floor.
 type Sweeper interface {
-	// Horizon looks for ready messages whose seq is above the floor of their lane.
+	// Horizon looks for ready messages whose seq is above the floor of their lane. On a server where floors
+	// cannot hold, it returns the zero Horizon, which keeps them at 0.
 	Horizon(ctx context.Context, db DB, floors Floors) (Horizon, error)
 	// PollAbove is Lanes.Poll for ready messages whose seq is above the floor of their
 	// lane.

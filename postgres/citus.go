@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"database/sql"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,15 +18,23 @@ import (
 //     and fail if any is down. This file splits the statements that do so.
 //   - A message is inserted by INSERT ... SELECT, which Citus commits in two phases. After INSERT ... VALUES, the worker
 //     would commit first. A crash of the coordinator could then set the sequence back, below a committed seq.
+//   - If such an INSERT reads a table and has a subquery, it must read through a materialized WITH. Otherwise Citus 13.2
+//     finds no rows, and reports no error.
 //   - The second phase can be late; see citus_commits.go.
 
 // forCitus adapts a statement to Citus.
 var forCitus = strings.NewReplacer(
 	"THEN clock_timestamp() END", "THEN (SELECT statement_timestamp()) END", // a CASE may not even call a stable function
+	// A relay that waited for the row has an older time than the one that changed it.
+	"purge_at > clock_timestamp()", "purge_at > statement_timestamp() + interval '1 minute'",
 	"clock_timestamp()", "statement_timestamp()",
 	asynchronousSQL, "",
 	serverSQL, "0", // there are no floors
 )
+
+// keepErrorCodeSQL ends an INSERT ... SELECT. Without it, Citus would copy the rows in, and drop the SQLSTATE of an error.
+const keepErrorCodeSQL = `
+RETURNING 1`
 
 // onTablesNodeSQL ends a SELECT without tables, and makes Citus run it once on the node that holds the outbox.
 const onTablesNodeSQL = ` FROM (SELECT count(*) FROM {lane}) AS here`
@@ -37,7 +46,7 @@ WITH gone AS (
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[])))
       AND ((lane, seq, id) IN (SELECT unnest($1::int[]), unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
-)` + keepPublishedSQL
+)` + keepPublishedSQL + keepErrorCodeSQL
 
 // archiveOnCitus moves the delivered rows of the fenced lanes to done.
 func (s *store) archiveOnCitus(ctx context.Context, tx *sql.Tx, lanes []dialect.Delivered, fenced []int) error {
@@ -110,4 +119,17 @@ func (s *store) replayOnCitus(ctx context.Context, db dialect.DB, f *sqlstore.Wh
 	n, err := exec(ctx, s.on(db), insert.Numbered(f, "$", 5), replayArgs(f, from, limit)...)
 	batch.messages = int(n)
 	return batch, err
+}
+
+// shardSuffix matches what Citus appends to the name of a shard's constraint: the shard's number and, if it had to
+// shorten the name, a hash before that.
+var shardSuffix = regexp.MustCompile(`(_[0-9a-f]{8})?_[0-9]{6,}\b`)
+
+// namesOnShard reports whether an error's message names a shard's copy of the constraint. Citus passes on no other field that does.
+func namesOnShard(message, constraint string) bool {
+	return slices.ContainsFunc(shardSuffix.FindAllString(message, -1), func(suffix string) bool {
+		room := max(0, longestName-len(suffix))
+		kept := strings.ToValidUTF8(constraint[:min(room, len(constraint))], "")
+		return strings.Contains(message, kept+suffix)
+	})
 }

@@ -32,6 +32,8 @@ func counters(version int, highestSeq string) []counter {
 	return list
 }
 
+const setCounterSQL = `SELECT setval($1::text::regclass, $2::bigint)`
+
 // reading is the state of a counter.
 type reading struct {
 	sequence         string
@@ -109,5 +111,5 @@ func (s *store) raise(ctx context.Context, tx *sql.Tx, c counter, renumber bool)
 		}
 	}
 	// setval comes last, because a rollback does not undo it.
-	return run(ctx, tx, "SELECT setval($1::text::regclass, $2::bigint)", r.sequence, highest)
+	return run(ctx, tx, setCounterSQL, r.sequence, highest)
 }

@@ -87,7 +87,7 @@ var escapes = strings.NewReplacer(`\`, `\\`, `'`, `\0027`, `$`, `\0024`)
 // empty if err is not from the server.
 func serverError(err error) *pgconn.PgError {
 	fields := func(field func(byte) string) *pgconn.PgError {
-		return &pgconn.PgError{Code: field('C'), TableName: field('t'), ConstraintName: field('n'), Routine: field('R')}
+		return &pgconn.PgError{Code: field('C'), Message: field('M'), TableName: field('t'), ConstraintName: field('n'), Routine: field('R')}
 	}
 	var (
 		pgx      *pgconn.PgError

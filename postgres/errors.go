@@ -93,6 +93,7 @@ func classifyServer(err *pgconn.PgError) dialect.Class {
 		return dialect.Transient
 	case "57P01", // admin_shutdown
 		"57P02", // crash_shutdown
+		"58030", // io_error: Citus also reports a lost worker this way
 		"40003": // statement_completion_unknown
 		return dialect.OutcomeUnknown
 	}
@@ -170,6 +171,9 @@ func hint(err error) error {
 	pg := serverError(err)
 	if onStandby(pg) {
 		return hintError{err, "the statement reached a standby, whose rows may be out of date: " + standbyRemedy}
+	}
+	if pg.Code == "23514" && strings.Contains(pg.Message, workerGuard) { // check_violation
+		return hintError{err, workerRemedy}
 	}
 	switch pg.Code {
 	case "26000", "42P05": // invalid_sql_statement_name, duplicate_prepared_statement

@@ -41,6 +41,9 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (_ dialect.Inspectio
 			err = fmt.Errorf("%w: end what locks the outbox's tables, or raise this role's timeouts", err)
 		}
 	}()
+	if _, err := s.detect(ctx, db); err != nil {
+		return dialect.Inspection{}, err
+	}
 	session, err := s.session(ctx, db)
 	if err != nil {
 		return dialect.Inspection{}, err
@@ -114,13 +117,16 @@ func (in *inspector) tables(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if version := in.found.layout.version; version != "" {
+		in.Server += " with Citus " + version
+	}
 	in.Version = in.found.Meta().Version
 	in.store.Inspected(in.Version)
 	in.store.direct.Store(in.found.direct())
 	in.Schema = cmp.Or(in.Schema, in.found.home())
 	in.Identity = sqlstore.Identity(in.found.id, in.session.database, in.Schema, in.store.tables.Prefix)
 	if in.found.Usable() {
-		for _, check := range []func(context.Context, querier) error{in.logged, in.rowSecurity, in.sequence, in.counters, in.foreignKeys, in.oldWriter} {
+		for _, check := range []func(context.Context, querier) error{in.logged, in.rowSecurity, in.sequence, in.counters, in.foreignKeys, in.oldWriter, in.cluster} {
 			if err := check(ctx, on); err != nil {
 				return err
 			}
@@ -175,10 +181,14 @@ func (in *inspector) counters(ctx context.Context, on querier) error {
 		if err != nil {
 			return err
 		}
-		if r.harmful() {
+		switch {
+		case r.behind() && fromWorker(r.highest()) && in.found.layout.version != "":
+			in.Problemf("rows were written to %s through a Citus worker, and newer ones may overtake them: connect every program to the coordinator, and %s",
+				in.store.name(c.table), diagnose.Migrate)
+		case r.harmful():
 			in.Problemf("the counter of %s.%s is at %d, behind number %d in use, so new rows collide with older ones or overtake them: %s",
 				in.store.name(c.table), c.column, r.last, r.highest(), diagnose.Migrate)
-		} else if r.behind() {
+		case r.behind():
 			in.Warnf("the counter of %s.%s is at %d, behind number %d of a done message, so numbers repeat: run `outbox migrate` as the tables' owner",
 				in.store.name(c.table), c.column, r.last, r.done)
 		}

@@ -16,6 +16,9 @@ import (
 // counters that are behind. It writes nothing to a sound, current schema.
 func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err error) {
 	defer func() { err = s.migrateError(ctx, db, err) }()
+	if _, err := s.detect(ctx, db); err != nil {
+		return nil, err
+	}
 	for first := true; ; first = false {
 		var step int
 		var work diagnose.Work
@@ -39,6 +42,9 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 		case err != nil:
 			return applied, err
 		case !wrote:
+			if err := s.guardCounters(ctx, db); err != nil {
+				return applied, err
+			}
 			return applied, cmp.Or(s.raiseCounters(ctx, db), work.Blocked)
 		case step > 0:
 			applied = append(applied, step)

@@ -74,10 +74,14 @@ func (s *store) insertError(err error) error {
 	if pg.Code != "23505" { // unique_violation
 		return err
 	}
-	switch prefix := s.tables.Prefix; pg.ConstraintName {
-	case prefix + "_id", prefix + "_parked_scheduled_id":
+	violated := func(suffix string) bool {
+		name := s.tables.Prefix + suffix
+		return pg.ConstraintName == name || namesOnShard(pg.Message, name)
+	}
+	switch {
+	case violated("_id"), violated("_parked_scheduled_id"):
 		return err
-	case prefix + "_pkey", prefix + "_parked_pkey":
+	case violated("_pkey"), violated("_parked_pkey"):
 		return fmt.Errorf("%w: %w: the table's counter is behind the numbers in use: %s", err, errOtherKey, diagnose.Migrate)
 	}
 	return fmt.Errorf("%w: %w: check the indexes and triggers added to the outbox's tables", err, errOtherKey)

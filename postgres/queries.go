@@ -126,7 +126,7 @@ const asynchronousSQL = `
 const insertSQL = `
 -- One ready message. See citus.go for why it has no VALUES.
 INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
-SELECT $1::int, $2::text::uuid, $3::text, $4::text, $5::bigint, $6::text, $7::text, $8::bytea, $9::text, $10::bigint, $11::int`
+SELECT $1::int, $2::text::uuid, $3::text, $4::text, $5::bigint, $6::text, $7::text, $8::bytea, $9::text, $10::bigint, $11::int` + keepErrorCodeSQL
 
 const insertManySQL = `
 -- Many ready messages. The identity takes its numbers after the sort, so seq
@@ -135,7 +135,7 @@ INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, payload
 SELECT m.lane, m.id::uuid, m.topic, m.key, m.key_hash, m.type, m.content_type, m.payload, m.headers, m.revision, m.replay
 FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::bigint[], $11::int[])
     WITH ORDINALITY AS m(lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay, place)
-ORDER BY m.place`
+ORDER BY m.place` + keepErrorCodeSQL
 
 const scheduleSQL = `
 -- Delayed messages; $12 holds the delays.
@@ -144,7 +144,7 @@ SELECT m.lane, m.id::uuid, m.topic, m.key, m.key_hash, m.type, m.content_type, m
     'scheduled', clock_timestamp() + m.delay * interval '1 microsecond'
 FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::bigint[], $11::int[], $12::bigint[])
     WITH ORDINALITY AS m(lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay, delay, place)
-ORDER BY m.place`
+ORDER BY m.place` + keepErrorCodeSQL
 
 const cancelSQL = `
 -- By parked_id. Waits for a surface that has locked the row, and then finds it gone.
@@ -159,7 +159,7 @@ SELECT m.lane, m.id::uuid, m.topic, m.key, m.key_hash, m.type, m.content_type, m
 FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::bigint[], $11::int[])
     WITH ORDINALITY AS m(lane, id, topic, key, key_hash, type, content_type, payload, headers, behind, replay, place)
 JOIN k ON k.key_hash = m.key_hash AND k.key = m.key
-ORDER BY m.place`
+ORDER BY m.place` + keepErrorCodeSQL
 
 const reviseSQL = `
 -- Locks the keys in array order, by revision's primary key. Another producer of the same
@@ -482,7 +482,7 @@ WITH gone AS (
 )
 INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
 SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded', '` + dialect.ExpiredReason + `'
-FROM gone ORDER BY seq`
+FROM gone ORDER BY seq` + keepErrorCodeSQL
 
 const expireParkedSQL = `
 -- By parked's primary key.
@@ -766,7 +766,7 @@ WITH gone AS (
 )
 INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
 SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
-FROM gone ORDER BY seq`
+FROM gone ORDER BY seq` + keepErrorCodeSQL
 
 // chosenToReplay selects the done rows d for a replay. $1 and $2 are the cursor, $3 is the
 // end of the window, and $5 is when the replay began.
@@ -953,7 +953,7 @@ SELECT coalesce((SELECT relnamespace::regnamespace::text FROM pg_catalog.pg_clas
 
 const writeAuditSQL = `
 INSERT INTO {audit} (id, ended, who, action, selection, why, changed, failure)
-VALUES ($1::uuid, $2::boolean, $3::text, $4::text, $5::text, $6::text, $7::bigint, $8::text)`
+SELECT $1::uuid, $2::boolean, $3::text, $4::text, $5::text, $6::text, $7::bigint, $8::text` + keepErrorCodeSQL
 
 const auditSQL = `
 -- Backwards along audit's primary key; the second row is one entry of audit_id.

@@ -22,6 +22,10 @@ func (s *store) Repairs() optional.Repairs {
 			w := s.filters().Of(table, f)
 			return sqlstore.Filtered{}.Numbered(w, "$", 0), portable(w.After())
 		},
+		// Citus needs this form; see citus.go.
+		Source: func(columns, query string) string {
+			return "WITH source (" + columns + ") AS MATERIALIZED (" + query + ") SELECT " + columns + " FROM source" + keepErrorCodeSQL
+		},
 		Held:   func(insert func(columns, values string) error) error { return insert("state", "'held'") },
 		Denied: func(err error) bool { return serverError(err).Code == "42501" }, // insufficient_privilege
 	}

@@ -40,9 +40,11 @@ const checkSchemaSQL = `GET DIAGNOSTICS stack = PG_CONTEXT;
     END IF;`
 
 const (
+	// On Citus, an older routine that inserts with VALUES counts as broken too; see citus.go.
 	routinesSQL = `
 SELECT p.proname::text, p.prosrc,
-    NOT coalesce(starts_with(p.proconfig[1], 'search_path=' || quote_ident(n.nspname) || ','), false),
+    NOT coalesce(starts_with(p.proconfig[1], 'search_path=' || quote_ident(n.nspname) || ','), false)
+        OR strpos(p.prosrc, 'VALUES ((hash ') > 0 AND (` + detectSQL + `),
     format('DROP ROUTINE %I.%I(%s)', n.nspname, p.proname, pg_get_function_identity_arguments(p.oid))
 FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_namespace AS n ON n.oid = p.pronamespace
 WHERE p.proname = ANY ($1::text[]::name[]) AND n.nspname = $2::text`

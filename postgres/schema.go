@@ -77,7 +77,8 @@ func tablesOf(version int) []string { return sqlstore.UpTo(version, sqlstore.Tab
 type standing struct {
 	place
 	diagnose.Facts
-	id string // the random id in meta, if it has one
+	layout layout // empty without Citus
+	id     string // the random id in meta, if it has one
 }
 
 // standing reads the state of the schema.
@@ -104,6 +105,9 @@ func (s *store) standing(ctx context.Context, on querier) (st standing, err erro
 	if shadows := st.shadows(); len(shadows) > 0 {
 		st.Barred = shadows[0].hides()
 	}
+	if err := s.placeInCluster(ctx, on, &st); err != nil {
+		return st, err
+	}
 	st.Taken = st.taken(st.Meta().Version)
 	err = st.Read(diagnose.Queries{
 		Check: func() (lanes string, err error) {
@@ -117,7 +121,7 @@ func (s *store) standing(ctx context.Context, on querier) (st standing, err erro
 			return lanes - missing, outside, err
 		},
 	})
-	if emptied := st.Emptied(); err == nil && emptied != nil {
+	if emptied := st.Emptied(); err == nil && emptied != nil && st.Barred == "" {
 		st.Barred, err = s.hiddenRows(ctx, on, emptied)
 	}
 	return st, err

@@ -27,6 +27,8 @@ type Repairs struct {
 	Content string
 	// Held calls insert with the columns and values that make a new parked row held.
 	Held func(insert func(columns, values string) error) error
+	// Source, if set, rewrites the query of an INSERT into the given columns.
+	Source func(columns, query string) string
 	// Promote makes the first row of each key its head.
 	Promote func(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error
 	// BinaryReason is set if a reason is passed as bytes.

@@ -88,12 +88,13 @@ BEGIN
         revision := counted;
     END IF;
 
+    -- On Citus, SELECT makes the number durable before the row, and RETURNING keeps the SQLSTATE of an error.
     IF delay > interval '0' THEN
         INSERT INTO {parked} ({columns}, available_at)
-        VALUES ({values}, clock_timestamp() + delay);
+        SELECT {values}, clock_timestamp() + delay RETURNING 1 INTO counted;
     ELSE
         INSERT INTO {ready} ({columns})
-        VALUES ({values});
+        SELECT {values} RETURNING 1 INTO counted;
     END IF;
     RETURN id;
 END $$

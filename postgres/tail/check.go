@@ -22,6 +22,9 @@ import (
 // The user must own the table and have CREATE on the database. Publish is safe to call at
 // every start. [Tail.Check] shows the statement to run by hand.
 func Publish(ctx context.Context, db *sql.DB, tables dialect.Tables) error {
+	if err := logged(ctx, db, tables); err != nil {
+		return err
+	}
 	there, _, _, err := published(ctx, db, tables)
 	if err != nil || there {
 		return err
@@ -44,6 +47,9 @@ func Publish(ctx context.Context, db *sql.DB, tables dialect.Tables) error {
 // replicate, and a connection without a pooler. The error lists every problem with its
 // remedy. If nothing is missing, it checks for [ErrSynchronous].
 func (t *Tail) Check(ctx context.Context) error {
+	if err := logged(ctx, t.db, t.tables); err != nil {
+		return err
+	}
 	var problems []error
 	var level, effective string
 	var standby bool
@@ -69,6 +75,24 @@ func (t *Tail) Check(ctx context.Context) error {
 	}
 	return t.asynchronous(ctx)
 }
+
+// logged returns an error if inserts do not reach this server's log under the table's name.
+func logged(ctx context.Context, db *sql.DB, tables dialect.Tables) error {
+	var citus, managed bool
+	err := db.QueryRowContext(ctx, "SELECT to_regclass('pg_catalog.pg_dist_partition') IS NOT NULL").Scan(&citus)
+	if err == nil && citus {
+		err = db.QueryRowContext(ctx, managedSQL, table(tables)).Scan(&managed)
+	}
+	if err != nil {
+		return fmt.Errorf("check the tail: %w", err)
+	}
+	if managed {
+		return errors.New("the log cannot be read, because Citus keeps the outbox's rows in a shard: run without the tail, and wake relays with Notify and Listen")
+	}
+	return nil
+}
+
+const managedSQL = `SELECT EXISTS (SELECT FROM pg_catalog.pg_dist_partition WHERE logicalrelid = to_regclass($1))`
 
 // levelSQL reads the server's WAL level. effective_wal_level is new in PostgreSQL 19.
 const levelSQL = `

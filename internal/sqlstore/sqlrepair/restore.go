@@ -122,7 +122,12 @@ func (t *Tables) park(ctx context.Context, tx *sql.Tx, columns, values, rest str
 	setByCaller := func(column string) bool { return column == "seq" || column == "replay" }
 	copied := slices.DeleteFunc(strings.Split(t.e.Content, ", "), setByCaller)
 	content := strings.Join(copied, ", ")
-	insert := "INSERT INTO {parked} (" + content + ", " + columns + ") SELECT " + content + ", " + values + rest
+	columns = content + ", " + columns
+	source := "SELECT " + content + ", " + values + rest
+	if t.e.Source != nil {
+		source = t.e.Source(columns, source)
+	}
+	insert := "INSERT INTO {parked} (" + columns + ") " + source
 	return sqlstore.Exec(ctx, tx, t.e.Expand(insert), b.args...)
 }
 

@@ -1,0 +1,134 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+const placementsSQL = `
+-- Tables of one colocation group share a node, and move together. Group 0 is the coordinator.
+SELECT t.name, p.logicalrelid IS NOT NULL, coalesce(p.partmethod <> 'n' OR p.repmodel = 't', false), coalesce(p.colocationid, 0)
+FROM unnest($1::text[]) WITH ORDINALITY AS t (name, nth)
+LEFT JOIN pg_catalog.pg_dist_partition AS p ON p.logicalrelid = to_regclass(t.name)
+ORDER BY t.nth`
+
+const clusterSQL = `
+SELECT (SELECT extversion FROM pg_catalog.pg_extension WHERE extname = 'citus'),
+    EXISTS (SELECT FROM pg_catalog.pg_dist_local_group WHERE groupid <> 0),
+    EXISTS (SELECT FROM pg_catalog.pg_dist_partition WHERE colocationid <> 0)`
+
+// A placement says where Citus keeps a table.
+type placement struct {
+	table   string
+	managed bool // it is in Citus's metadata
+	spread  bool // it is sharded by row, or a reference table
+	group   int
+}
+
+// A layout describes a Citus cluster, and the outbox's place in it.
+type layout struct {
+	version     string
+	onWorker    bool // the session is on a worker
+	distributes bool // the database has distributed tables
+	tables      []placement
+}
+
+// placeInCluster reads the layout on Citus, and bars an outbox that cannot work with it.
+func (s *store) placeInCluster(ctx context.Context, on querier, st *standing) error {
+	v, err := s.variant(ctx, on)
+	if err != nil || !v.citus {
+		return err
+	}
+	st.layout, err = readLayout(ctx, on, st.place)
+	st.Barred = cmp.Or(st.Barred, st.layout.problem())
+	return err
+}
+
+func readLayout(ctx context.Context, on querier, p place) (l layout, err error) {
+	if _, err := query1(ctx, on, []any{&l.version, &l.onWorker, &l.distributes}, clusterSQL); err != nil {
+		return l, err
+	}
+	var names []string
+	for _, table := range tablesOf(sqlstore.Newest) {
+		if r := p.get(table); p.ours(r, table) {
+			names = append(names, r.String())
+		}
+	}
+	l.tables, err = query(ctx, on, func(p *placement) []any { return []any{&p.table, &p.managed, &p.spread, &p.group} },
+		statement(placementsSQL, p.store.tables), names)
+	return l, err
+}
+
+const (
+	workerRemedy = "each Citus node numbers messages from its own range, so keys would lose their order: connect to the coordinator"
+	layoutRemedy = "keep all of the outbox's tables in one distributed schema (citus_schema_distribute), or all on the coordinator"
+)
+
+// problem returns why the layout cannot keep the guarantees, or "".
+func (l layout) problem() string {
+	for _, t := range l.tables {
+		switch {
+		case t.managed && l.onWorker:
+			return "the server is a worker, and " + workerRemedy
+		case t.spread:
+			return fmt.Sprintf("Citus spreads %s over several nodes, which share no snapshot, so keys could lose their order: "+
+				"undo that with undistribute_table or recreate the table, and %s", t.table, layoutRemedy)
+		}
+	}
+	for _, t := range l.tables {
+		if first := l.tables[0]; t.group != first.group {
+			return fmt.Sprintf("Citus may put %s and %s on different nodes, which share no snapshot: %s", first.table, t.table, layoutRemedy)
+		}
+	}
+	return ""
+}
+
+// unmanaged returns the tables that are not in Citus's metadata, as SQL literals.
+func (l layout) unmanaged() (literals []string) {
+	for _, t := range l.tables {
+		if !t.managed {
+			literals = append(literals, "'"+strings.ReplaceAll(t.table, "'", "''")+"'")
+		}
+	}
+	return literals
+}
+
+// cluster warns of what endangers an outbox on Citus.
+func (in *inspector) cluster(ctx context.Context, on querier) error {
+	l := in.found.layout
+	plain := l.unmanaged()
+	if len(plain) > 0 && l.distributes && !l.onWorker {
+		in.Warnf("Citus does not commit plain tables atomically with distributed ones, so a crash can keep a change to those and lose its message or inbox record: "+
+			"distribute the outbox's schema, or run SELECT citus_add_local_table_to_metadata(t) FROM unnest(ARRAY[%s]::regclass[]) AS t", strings.Join(plain, ", "))
+	}
+	if len(plain) == len(l.tables) {
+		return nil
+	}
+	if err := in.workerGuards(ctx, on); err != nil {
+		return err
+	}
+	return in.clocks(ctx, on)
+}
+
+// clocks warns if the worker's clock differs from the coordinator's. Citus evaluates the time on the coordinator for
+// a write, and on the worker for a read.
+func (in *inspector) clocks(ctx context.Context, on querier) error {
+	here := in.store.sql.clock
+	there := here + statement(onTablesNodeSQL, in.store.tables)
+	var times [3]time.Time
+	for i, text := range []string{here, there, here} {
+		if _, err := query1(ctx, on, []any{sqlstore.Time(&times[i])}, text); err != nil {
+			return err
+		}
+	}
+	if max(times[0].Sub(times[1]), times[1].Sub(times[2])) > time.Second {
+		in.Warnf("the clocks of the Citus coordinator and of the outbox's worker differ by over a second, " +
+			"so delays, retries and expiries are off by as much: synchronize them")
+	}
+	return nil
+}
