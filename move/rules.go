@@ -21,15 +21,15 @@ import (
 //
 // The rules are copied after the decision and before the target opens. A canceled move therefore leaves none behind,
 // and no relay on the target can take a rule for obsolete while its shelf is still to come. The mark of
-// a consumer's handlers is stored among the rules, and moves with them.
+// a consumer's handlers is stored among the rules, and moves with them, even if an engine has no rules.
 
 // rules returns the side's rules. ok is false if it has no table for them.
 func (s *side) rules(ctx context.Context) (rules []dialect.Entry, ok bool, err error) {
-	if s.controller == nil {
+	if s.entries == nil {
 		return nil, false, nil
 	}
 	rules, err = get(ctx, s, func(ctx context.Context) ([]dialect.Entry, error) {
-		return s.controller.Entries(ctx, s.box.DB(), dialect.RuleKind)
+		return s.entries.Entries(ctx, s.box.DB(), dialect.RuleKind)
 	})
 	if s.box.Dialect().Classify(err) != dialect.Missing {
 		return rules, err == nil, err
@@ -56,7 +56,19 @@ func (m *mover) checkRules(ctx context.Context) (inForce int64, some bool, err e
 		err = refuse("%s has no pauses, paces or longest ages: cancel the move if it has begun, lift those of the source, "+
 			"and let its relays take up the shelved messages", m.to.box.Dialect().Name())
 	}
-	return 0, false, err
+	return 0, len(m.to.usable(rules)) > 0, err
+}
+
+// usable returns those of the rules that the side's engine can use.
+func (s *side) usable(rules []dialect.Entry) []dialect.Entry {
+	if s.controller != nil {
+		return rules
+	}
+	mark := slices.IndexFunc(rules, control.IsHandlers)
+	if mark < 0 || s.entries == nil {
+		return nil
+	}
+	return rules[mark : mark+1]
 }
 
 // admitRules makes sure that the target can take the source's rules. It lacks their table if an older program began the move.
@@ -87,7 +99,8 @@ func (m *mover) copyRules(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(rules) > 0 && to.controller != nil {
+	rules = to.usable(rules)
+	if len(rules) > 0 {
 		if err := to.do(ctx, func(ctx context.Context) error { return to.addRules(ctx, rules) }); err != nil {
 			return err
 		}
@@ -99,7 +112,7 @@ func (m *mover) copyRules(ctx context.Context) error {
 // addRules adds the rules whose scopes have none. If an older program has opened the target, operators may have
 // made rules there. A rule whose name is thus taken gets another.
 func (s *side) addRules(ctx context.Context, entries []dialect.Entry) error {
-	own, err := control.Rules(ctx, s.controller, s.box.DB())
+	own, err := control.Read(ctx, s.entries, s.box.DB())
 	if err != nil {
 		return err
 	}
@@ -110,10 +123,10 @@ func (s *side) addRules(ctx context.Context, entries []dialect.Entry) error {
 			err := json.Unmarshal([]byte(e.Value), &rule)
 			readable = err == nil
 		}
-		if readable && slices.ContainsFunc(own, func(r control.Rule) bool { return r.Scope == rule.Scope && !r.Changed.IsZero() }) {
+		if readable && slices.ContainsFunc(own.Rules, func(r control.Rule) bool { return r.Scope == rule.Scope && !r.Changed.IsZero() }) {
 			continue
 		}
-		ok, err := s.controller.Swap(ctx, s.box.DB(), 0, e)
+		ok, err := s.entries.Swap(ctx, s.box.DB(), 0, e)
 		if err == nil && !ok && readable {
 			_, err = control.Change(ctx, s.controller, s.box.DB(), rule.Scope, func(r *control.Rule, _ time.Time) bool {
 				r.Pause, r.Rate, r.MaxAge = rule.Pause, rule.Rate, rule.MaxAge

@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	limit "github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/control"
 )
 
 // phase is the progress of one side of a move.
@@ -85,6 +86,8 @@ type side struct {
 	db     dialect.Move
 	viewer dialect.Viewer
 	cfg    Config
+	// entries holds the rules and the mark of handlers. It is nil if the engine has neither.
+	entries control.Table
 	// controller is nil if the engine has no rules.
 	controller dialect.Controller
 	// version is that of the schema, when the move last looked.
@@ -103,8 +106,9 @@ func newSide(role string, box *outbox.Outbox, cfg Config) (*side, error) {
 	if !moves || !views {
 		return nil, fmt.Errorf("%s cannot be the %s of a move: %w", box.Dialect().Name(), role, errors.ErrUnsupported)
 	}
+	entries, _ := dialect.As[control.Table](box.Store())
 	controller, _ := dialect.As[dialect.Controller](box.Store())
-	return &side{role: role, box: box, db: mover.Move(box.DB()), viewer: viewer, controller: controller, cfg: cfg}, nil
+	return &side{role: role, box: box, db: mover.Move(box.DB()), viewer: viewer, entries: entries, controller: controller, cfg: cfg}, nil
 }
 
 // answerTime is how much longer than Config.Wait an operation may take. It is long because some
