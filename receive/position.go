@@ -24,17 +24,14 @@ func (k keeper) Read(ctx context.Context) (position.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	snapshot, err := k.Durable.Read(ctx)
-	if err == nil && k.InMemory() {
+	if err == nil && k.Supported() && k.InMemory() {
 		k.r.warnPositions.Do(func() { k.warnUntracked(ctx) })
 	}
 	return snapshot, k.r.storeError(ctx, "read the position", err)
 }
 
 func (k keeper) warnUntracked(ctx context.Context) {
-	advice := "the engine lacks dialect.Keeper, so move the group back after either"
-	if k.Supported() {
-		advice = shell.Address("run `outbox migrate`, and apply `outbox schema --grants` again", shell.Selector(k.r.outbox.Tables()))
-	}
+	advice := shell.Address("run `outbox migrate`, and apply `outbox schema --grants` again", shell.Selector(k.r.outbox.Tables()))
 	k.r.log.WarnContext(ctx, "receiver cannot keep its position in the database, so it cannot repair a failover or a restore: "+advice)
 }
 

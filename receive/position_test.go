@@ -174,7 +174,7 @@ func TestOutsideEngineIsNotToldToMigrate(t *testing.T) {
 	}
 	f := startOn(t, o, receive.Config{})
 	f.position()
-	if log := f.log.String(); !strings.Contains(log, "the engine lacks dialect.Keeper") || strings.Contains(log, "migrate") {
+	if log := f.log.String(); strings.Count(log, "dialect.Keeper") != 1 || strings.Contains(log, "migrate") {
 		t.Errorf("got the log %s", log)
 	}
 }
