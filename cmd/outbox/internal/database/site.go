@@ -1,6 +1,7 @@
 package database
 
 import (
+	"cmp"
 	"net/url"
 	"regexp"
 	"strings"
@@ -36,9 +37,26 @@ func (s Server) Site() Site {
 		return Site{}
 	}
 	site := Site{Server: strings.ToLower(u.Host) + s.Engine.DatabasePath(u)}
+	if s.Engine.Name == "oracle" {
+		site.Schema = oracleSchema(u) // not Only, because a logon trigger may choose another
+		return site
+	}
 	query, _ := url.QueryUnescape(u.RawQuery)
 	if m := searchPath.FindStringSubmatch(query); m != nil {
 		site.Schema, site.Only = m[1], plainName.MatchString(m[1]) && (m[2] == "" || m[2] == "&")
 	}
 	return site
+}
+
+// oracleSchema returns the schema in which a session starts, which is its user's, or "" if the DSN does not show it.
+func oracleSchema(u *url.URL) string {
+	privilege := option(u, "dba privilege")
+	if privilege != "" && !strings.EqualFold(privilege, "none") {
+		return ""
+	}
+	user := cmp.Or(option(u, "proxy client name"), u.User.Username())
+	if strings.ContainsAny(user, `"[`) { // a quoted name, or proxy[client]
+		return ""
+	}
+	return user
 }

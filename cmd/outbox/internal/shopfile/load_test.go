@@ -1,6 +1,7 @@
 package shopfile
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -56,6 +57,30 @@ outboxes: {a: {prefix: a}, b: {prefix: b, inbox-retention: 0}, c: {prefix: c, fr
 	for i, want := range []time.Duration{720 * time.Hour, 0, 0} {
 		if got := list[i].Relay.InboxRetention; got != want {
 			t.Errorf("%s keeps ids for %v, want %v", list[i].Name, got, want)
+		}
+	}
+}
+
+func TestOracleUserNamesTheSchema(t *testing.T) {
+	t.Parallel()
+	for entry, want := range map[string]string{
+		"dsn: 'oracle://T1:p@db.invalid:1/x'":                       "would both serve",
+		"dsn: 'oracle://app:p@db.invalid:1/x?proxy+client+name=t1'": "would both serve",
+		"dsn: 'oracle://t1:p@db.invalid:1/x', publish: none":        "covers its tables",
+		"dsn: 'oracle://app:p@db.invalid:1/x'":                      "<nil>",
+		"dsn: 'oracle://t1:p@db.invalid:1/y'":                       "<nil>",
+		"dsn: 'oracle://t1:p@db.invalid:1/x', schema: app":          "<nil>",
+		"dsn: 'oracle://t1:p@db.invalid:1/x?proxy+client+name=app'": "<nil>",
+		"dsn: 'oracle://t1%5Bapp%5D:p@db.invalid:1/x'":              "<nil>",
+		"dsn: 'oracle://t1:p@db.invalid:1/x?dba+privilege=sysdba'":  "<nil>",
+	} {
+		r := &Loader{P: &cli.Process{Getenv: func(string) string { return "" }}, Flags: &relayflags.Flags{ShopFile: cmdtest.File(t, `
+defaults: {publish: 'discard:'}
+outboxes: {tenants: {dsn: 'oracle://relay:p@db.invalid:1/x', schema: t*}, own: {`+entry+`}}`)}}
+		_, err := r.Load()
+		r.CloseUnused(nil)
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %s", entry, err, want)
 		}
 	}
 }
