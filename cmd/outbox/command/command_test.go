@@ -23,6 +23,14 @@ type acme struct{ dialect.Dialect }
 
 func (acme) Name() string { return "acme-db" }
 
+// bare is an engine whose store has no optional interface.
+type bare struct{ dialect.Dialect }
+
+func (b bare) Bind(tables dialect.Tables) (dialect.Store, error) {
+	store, err := b.Dialect.Bind(tables)
+	return struct{ dialect.Store }{store}, err
+}
+
 // openLeaky fails as a careless driver does.
 func openLeaky(dsn string) (*sql.DB, error) {
 	decoded, _ := url.PathUnescape(dsn)
@@ -36,6 +44,7 @@ func TestMain(m *testing.M) {
 		Main(
 			Engine{Scheme: "acme", Dialect: acme{sqlite.New()}, Open: sqlite.Open, Embedded: true},
 			Engine{Scheme: cmp.Or(os.Getenv("LEAKY_SCHEME"), "leaky"), Dialect: acme{sqlite.New()}, Open: openLeaky},
+			Engine{Scheme: "bare", Dialect: bare{acme{sqlite.New()}}, Open: sqlite.Open, Embedded: true},
 			Engine{Scheme: "ora+postgres", Dialect: oracle.New(), Open: openOracleStandIn},
 		)
 	}
@@ -97,6 +106,17 @@ func TestErrorsHideSecrets(t *testing.T) {
 		if said := cmdtest.With(t, nil).Says(2, "status --dsn "+dsn, want); strings.Contains(said, "s3cret") {
 			t.Errorf("%s: the error shows the secret: %s", dsn, said)
 		}
+	}
+}
+
+func TestCommandsSayWhatTheEngineLacks(t *testing.T) {
+	s, folder := onAcme(t)
+	s.Says(0, "positions", "only consumers of")
+	s = cmdtest.With(t, map[string]string{"OUTBOX_DSN": "bare:" + filepath.Join(folder, "o.db")})
+	s.Says(0, "positions", "the engine lacks dialect.Keeper")
+	said := s.Says(1, "erase --key a", "acme-db", "only the built-in engines")
+	if strings.Contains(said, "incomplete") {
+		t.Errorf("an erasure that never began says: %s", said)
 	}
 }
 
