@@ -77,11 +77,6 @@ func inboxEntries(consumer string, ids []string) []inboxEntry {
 // CommitsEarly implements [dialect.Verifier].
 func (*store) CommitsEarly() bool { return true }
 
-var _ optional.Staller = (*store)(nil)
-
-// StallsOnOpenRows implements [optional.Staller].
-func (*store) StallsOnOpenRows() {}
-
 // An inboxEntry is the key of a record, as hashes in hexadecimal.
 type inboxEntry struct {
 	Consumer string `json:"c"`

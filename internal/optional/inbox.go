@@ -3,6 +3,7 @@ package optional
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
@@ -28,5 +29,7 @@ type Tracker interface {
 // A Staller is a store whose driver waits without limit if a transaction gets a statement while it has open rows.
 // A commit closes those rows first.
 type Staller interface {
-	StallsOnOpenRows()
+	// CheckRows returns an error if a statement would stall in the transaction. It returns nil if it cannot tell,
+	// as when end does not come from [dialect.Begin].
+	CheckRows(end driver.Tx) error
 }
