@@ -3,6 +3,7 @@ package conformance
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -188,6 +189,9 @@ var partitionsLoseNothing = Scenario{
 				did, err = t.box.PartitionDone(context.WithoutCancel(t.ctx))
 				return err == nil || t.target.Dialect.Classify(err) != dialect.Conflict
 			})
+			if errors.Is(err, errors.ErrUnsupported) {
+				t.skip(Partitions, err.Error())
+			}
 			return did, err
 		}
 		if did, err := partition(); err != nil || !did {

@@ -15,7 +15,7 @@ type Partitioner interface {
 	PartitionSQL() string
 	// PartitionDone partitions the done table, keeping its rows. It returns false if the
 	// table was already partitioned. After an error of any class but [Other], calling it
-	// again resumes the work.
+	// again resumes the work. If this server cannot partition the table, the error matches errors.ErrUnsupported.
 	PartitionDone(ctx context.Context, db DB) (bool, error)
 	// KeepPartitions creates partitions for today and the coming days, and drops those
 	// whose rows were all settled at least olderThan ago. It waits about a second at most

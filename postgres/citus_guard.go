@@ -4,13 +4,14 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // A session on a Citus worker draws numbers from that worker's own range. Not every producer calls Check, so a
-// constraint on each counter's column refuses those numbers.
+// constraint on the counter's column refuses those numbers.
 
 const (
 	// The range of worker n begins at n<<48. These bounds cover 16,383 workers.
@@ -23,6 +24,11 @@ const (
 const guardedSQL = `
 SELECT EXISTS (SELECT FROM pg_catalog.pg_constraint WHERE conrelid = to_regclass($1::text) AND conname = '` + workerGuard + `')`
 
+// countersToGuard leaves out done. It is ordered by time, and an unvalidated constraint would keep it from becoming a partition.
+func countersToGuard(version int) []counter {
+	return slices.DeleteFunc(counters(version, highestSeqSQL), func(c counter) bool { return c.table == "{done}" })
+}
+
 func (s *store) guarded(ctx context.Context, on querier, c counter) (guarded bool, err error) {
 	_, err = query1(ctx, on, []any{&guarded}, guardedSQL, s.name(c.table))
 	return guarded, err
@@ -34,7 +40,7 @@ func (s *store) guardCounters(ctx context.Context, db dialect.DB) error {
 	if err != nil || !v.citus {
 		return err
 	}
-	for _, c := range counters(sqlstore.Newest, highestSeqSQL) {
+	for _, c := range countersToGuard(sqlstore.Newest) {
 		_, err := migrating(ctx, db, func(tx *sql.Tx) (bool, error) { return true, s.guard(ctx, tx, c) })
 		if serverError(err).Code == "42501" { // insufficient_privilege
 			return nil // Inspect warns until the owner migrates
@@ -69,7 +75,7 @@ func fromWorker(n int64) bool { return firstWorkerNumber <= n && n <= lastWorker
 
 // workerGuards warns if nothing stops writes through workers.
 func (in *inspector) workerGuards(ctx context.Context, on querier) error {
-	for _, c := range counters(in.Version, sampleSeqSQL) {
+	for _, c := range countersToGuard(in.Version) {
 		guarded, err := in.store.guarded(ctx, on, c)
 		if err != nil {
 			return err

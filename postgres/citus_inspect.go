@@ -49,6 +49,18 @@ func (s *store) placeInCluster(ctx context.Context, on querier, st *standing) er
 	return err
 }
 
+const managedSQL = `SELECT EXISTS (SELECT FROM pg_catalog.pg_dist_partition WHERE logicalrelid = to_regclass($1::text))`
+
+// managedByCitus reports whether a table is in Citus's metadata.
+func (s *store) managedByCitus(ctx context.Context, on querier, table string) (managed bool, err error) {
+	v, err := s.variant(ctx, on)
+	if err != nil || !v.citus {
+		return false, err
+	}
+	_, err = query1(ctx, on, []any{&managed}, managedSQL, s.name(table))
+	return managed, err
+}
+
 func readLayout(ctx context.Context, on querier, p place) (l layout, err error) {
 	if _, err := query1(ctx, on, []any{&l.version, &l.onWorker, &l.distributes}, clusterSQL); err != nil {
 		return l, err

@@ -47,6 +47,13 @@ func (s *store) PartitionDone(ctx context.Context, db dialect.DB) (bool, error) 
 		case done.partitioned:
 			return false, nil
 		}
+		managed, err := s.managedByCitus(ctx, tx, "{done}")
+		if err != nil {
+			return false, err
+		}
+		if managed {
+			return false, fmt.Errorf("%w: on Citus, each day's partition would need DDL on every node: keep one table, which relays purge by row", errors.ErrUnsupported)
+		}
 		ahead, err := query(ctx, tx, sqlstore.One[string], s.sql.doneAhead)
 		if err != nil {
 			return false, err
@@ -104,8 +111,12 @@ func bounded(lock, work time.Duration) string {
 // A drop briefly locks all of done, because DETACH CONCURRENTLY does not work with a
 // default partition.
 //
-// It does nothing unless the user owns the table or is a member of the owning role.
+// It does nothing unless the user owns the table or is a member of the owning role. A table that Citus manages
+// counts as unpartitioned.
 func (s *store) KeepPartitions(ctx context.Context, db dialect.DB, olderThan time.Duration) (kept dialect.Partitions, err error) {
+	if managed, err := s.managedByCitus(ctx, s.on(db), "{done}"); err != nil || managed {
+		return kept, err
+	}
 	var done table
 	if _, err := query1(ctx, s.on(db), done.columns(), s.sql.done, s.name("{done}")); err != nil {
 		return kept, err
