@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"database/sql"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -119,17 +118,4 @@ func (s *store) replayOnCitus(ctx context.Context, db dialect.DB, f *sqlstore.Wh
 	n, err := exec(ctx, s.on(db), insert.Numbered(f, "$", 5), replayArgs(f, from, limit)...)
 	batch.messages = int(n)
 	return batch, err
-}
-
-// shardSuffix matches what Citus appends to the name of a shard's constraint: the shard's number and, if it had to
-// shorten the name, a hash before that.
-var shardSuffix = regexp.MustCompile(`(_[0-9a-f]{8})?_[0-9]{6,}\b`)
-
-// namesOnShard reports whether an error's message names a shard's copy of the constraint. Citus passes on no other field that does.
-func namesOnShard(message, constraint string) bool {
-	return slices.ContainsFunc(shardSuffix.FindAllString(message, -1), func(suffix string) bool {
-		room := max(0, longestName-len(suffix))
-		kept := strings.ToValidUTF8(constraint[:min(room, len(constraint))], "")
-		return strings.Contains(message, kept+suffix)
-	})
 }

@@ -41,7 +41,7 @@ func (s *store) guardCounters(ctx context.Context, db dialect.DB) error {
 		return err
 	}
 	for _, c := range countersToGuard(sqlstore.Newest) {
-		_, err := migrating(ctx, db, func(tx *sql.Tx) (bool, error) { return true, s.guard(ctx, tx, c) })
+		_, err := s.migrating(ctx, db, func(tx *sql.Tx) (bool, error) { return true, s.guard(ctx, tx, c) })
 		if serverError(err).Code == "42501" { // insufficient_privilege
 			return nil // Inspect warns until the owner migrates
 		}

@@ -64,7 +64,7 @@ func (s *store) read(ctx context.Context, on querier, c counter) (r reading, err
 func (s *store) raiseCounters(ctx context.Context, db dialect.DB) error {
 	for _, c := range counters(sqlstore.Newest, highestSeqSQL) {
 		var r reading
-		_, err := migrating(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
+		_, err := s.migrating(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
 			r, err = s.read(ctx, tx, c)
 			if err != nil || !r.behind() {
 				return true, err

@@ -62,6 +62,9 @@ func classifyServer(err *pgconn.PgError) dialect.Class {
 	if onStandby(err) {
 		return dialect.ReadOnly
 	}
+	if lostWorker(err) {
+		return dialect.OutcomeUnknown
+	}
 	switch err.Code {
 	case "23505": // unique_violation
 		return dialect.Duplicate
@@ -93,7 +96,6 @@ func classifyServer(err *pgconn.PgError) dialect.Class {
 		return dialect.Transient
 	case "57P01", // admin_shutdown
 		"57P02", // crash_shutdown
-		"58030", // io_error: Citus also reports a lost worker this way
 		"40003": // statement_completion_unknown
 		return dialect.OutcomeUnknown
 	}

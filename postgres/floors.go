@@ -28,7 +28,7 @@ func (s *store) PollAbove(ctx context.Context, db dialect.DB, owner string, floo
 // of every transaction that it counts as ended.
 func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floors) (h dialect.Horizon, err error) {
 	v, err := s.variant(ctx, db)
-	if err != nil || !v.floors {
+	if err != nil || !v.hasFloors() {
 		return h, err
 	}
 	h.Sure = true

@@ -41,9 +41,11 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (_ dialect.Inspectio
 			err = fmt.Errorf("%w: end what locks the outbox's tables, or raise this role's timeouts", err)
 		}
 	}()
-	if _, err := s.detect(ctx, db); err != nil {
+	v, err := s.detect(ctx, db)
+	if err != nil {
 		return dialect.Inspection{}, err
 	}
+	defer func() { err = v.relative.explain(err) }()
 	session, err := s.session(ctx, db)
 	if err != nil {
 		return dialect.Inspection{}, err
@@ -51,8 +53,8 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (_ dialect.Inspectio
 	if session.strict {
 		s.strict.Store(true) // never reset: a pool may hold sessions of both kinds
 	}
-	in := inspector{store: s, db: db, session: session}
-	in.Server, in.Schema = "PostgreSQL "+session.version, s.tables.Schema
+	in := inspector{store: s, db: db, session: session, variant: v}
+	in.Server, in.Schema = cmp.Or(v.relative.name, "PostgreSQL "+session.version), s.tables.Schema
 	in.settings()
 	err = in.driver(ctx)
 	if err == nil {
@@ -67,10 +69,14 @@ type inspector struct {
 	store   *store
 	db      dialect.DB
 	session session
+	variant *variant
 	found   standing
 }
 
 func (in *inspector) settings() {
+	if r := in.variant.relative; r.found() {
+		in.Warnf("%s", r.warning())
+	}
 	on := in.session
 	if on.number < oldest {
 		in.Problemf("the server is PostgreSQL %s: update it to 12 or newer", on.version)
@@ -169,8 +175,8 @@ func (in *inspector) sequence(ctx context.Context, on querier) error {
 	case !ok:
 		in.Problemf("column seq of %s is no identity: make it one", ready)
 	case cache != 1 || increment < 1 || cycles:
-		in.Problemf("the sequence of %s.seq does not count in order of insert (cache %d, increment %d, cycle %t): alter it to CACHE 1 INCREMENT 1 NO CYCLE",
-			ready, cache, increment, cycles)
+		in.Problemf("the sequence of %s.seq does not count in order of insert (cache %d, increment %d, cycle %t): %salter it to CACHE 1 INCREMENT 1 NO CYCLE",
+			ready, cache, increment, cycles, in.variant.relative.beforeCache)
 	}
 	return nil
 }
@@ -182,7 +188,7 @@ func (in *inspector) counters(ctx context.Context, on querier) error {
 			return err
 		}
 		switch {
-		case r.behind() && fromWorker(r.highest()) && in.found.layout.version != "":
+		case r.behind() && fromWorker(r.highest()) && in.variant.citus:
 			in.Problemf("rows were written to %s through a Citus worker, and newer ones may overtake them: connect every program to the coordinator, and %s",
 				in.store.name(c.table), diagnose.Migrate)
 		case r.harmful():

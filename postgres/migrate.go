@@ -22,7 +22,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 	for first := true; ; first = false {
 		var step int
 		var work diagnose.Work
-		wrote, err := migrating(ctx, db, func(tx *sql.Tx) (bool, error) {
+		wrote, err := s.migrating(ctx, db, func(tx *sql.Tx) (bool, error) {
 			st, err := s.standing(ctx, tx)
 			if err != nil {
 				return false, err
@@ -54,7 +54,12 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 
 // migrating is like inTx, but holds the lock that lets only one process migrate at a time. It sets a timeout for table
 // locks, because other sessions queue behind a waiting migration.
-func migrating(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
+func (s *store) migrating(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (_ bool, err error) {
+	v, err := s.variant(ctx, db) // first, because a relative may refuse to begin the transaction
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = v.relative.explain(err) }()
 	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		if err := run(ctx, tx, migrateLimitsSQL); err != nil {
 			return false, err

@@ -33,7 +33,7 @@ func (s *store) partition(suffix string) string {
 // PartitionDone runs the script in a transaction, keeping the table's owner and privileges.
 // It waits up to ten seconds for other users of done.
 func (s *store) PartitionDone(ctx context.Context, db dialect.DB) (bool, error) {
-	return migrating(ctx, db, func(tx *sql.Tx) (bool, error) {
+	return s.migrating(ctx, db, func(tx *sql.Tx) (bool, error) {
 		if err := s.confine(ctx, tx); err != nil {
 			return false, err
 		}

@@ -16,7 +16,6 @@ package postgres
 
 import (
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -57,9 +56,7 @@ func (e engine) Bind(tables dialect.Tables) (dialect.Store, error) {
 	if err := tables.Validate(longestName, longestSuffix); err != nil {
 		return nil, err
 	}
-	s := &store{tables: tables, sql: render(tables, unchanged), channel: channel(tables), lender: e.lender}
-	s.citusSQL = sync.OnceValue(func() *statements { return new(render(tables, forCitus)) })
-	return s, nil
+	return &store{tables: tables, sql: render(tables, unchanged), channel: channel(tables), lender: e.lender}, nil
 }
 
 func quote(name string) string {

@@ -44,7 +44,7 @@ const (
 	routinesSQL = `
 SELECT p.proname::text, p.prosrc,
     NOT coalesce(starts_with(p.proconfig[1], 'search_path=' || quote_ident(n.nspname) || ','), false)
-        OR strpos(p.prosrc, 'VALUES ((hash ') > 0 AND (` + detectSQL + `),
+        OR strpos(p.prosrc, 'VALUES ((hash ') > 0 AND ` + hasCitusSQL + `,
     format('DROP ROUTINE %I.%I(%s)', n.nspname, p.proname, pg_get_function_identity_arguments(p.oid))
 FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_namespace AS n ON n.oid = p.pronamespace
 WHERE p.proname = ANY ($1::text[]::name[]) AND n.nspname = $2::text`
@@ -107,7 +107,7 @@ func (s *store) Routines() optional.Routines {
 
 // alterRoutines runs do under the migration lock, with the routines' search path.
 func (s *store) alterRoutines(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
-	_, err := migrating(ctx, db, func(tx *sql.Tx) (bool, error) {
+	_, err := s.migrating(ctx, db, func(tx *sql.Tx) (bool, error) {
 		p, err := s.locate(ctx, tx)
 		if err == nil {
 			err = run(ctx, tx, routinePathSQL, p.own)

@@ -21,7 +21,6 @@ type store struct {
 	channel string
 	// detected is nil until the server's variant is known.
 	detected atomic.Pointer[variant]
-	citusSQL func() *statements
 	// lender is the pool that NewWithPool was given. loan caches the lender of the last sql.DB.
 	lender *pgxpool.Pool
 	loan   atomic.Pointer[loan]

@@ -12,15 +12,25 @@ type variant struct {
 	sql *statements
 	// citus reports whether the database has the Citus extension. It does not depend on where the tables are, so they
 	// can be distributed while programs run.
-	citus bool
-	// floors reports whether the server's transaction ids cover all writers.
-	floors bool
+	citus    bool
+	relative relative
 }
+
+// hasFloors reports whether the server's transaction ids cover all writers.
+func (v *variant) hasFloors() bool { return !v.citus && !v.relative.found() }
 
 // unchanged leaves a statement as it is, for plain PostgreSQL.
 var unchanged = strings.NewReplacer()
 
-const detectSQL = `SELECT EXISTS (SELECT FROM pg_catalog.pg_extension WHERE extname = 'citus')`
+// withoutFloors leaves out the server's identity, which only floors need.
+var withoutFloors = strings.NewReplacer(serverSQL, "0")
+
+const (
+	hasRelationSQL = `EXISTS (SELECT 1 FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE `
+	hasCitusSQL    = hasRelationSQL + `n.nspname = 'pg_catalog' AND c.relname = 'pg_dist_partition')`
+	// detectSQL uses only what every relative has. Aurora DSQL does not name itself, but has a view of its own.
+	detectSQL = `SELECT pg_catalog.version(), ` + hasRelationSQL + `n.nspname = 'sys' AND c.relname = 'iam_pg_role_mappings'), ` + hasCitusSQL
+)
 
 // variant returns the server's variant. It asks the server only if it is not yet known.
 func (s *store) variant(ctx context.Context, on querier) (*variant, error) {
@@ -32,13 +42,20 @@ func (s *store) variant(ctx context.Context, on querier) (*variant, error) {
 
 // detect asks the server for its variant, and remembers it.
 func (s *store) detect(ctx context.Context, on querier) (*variant, error) {
-	v := &variant{sql: &s.sql, floors: true}
-	if _, err := query1(ctx, on, []any{&v.citus}, detectSQL); err != nil {
+	v := &variant{sql: &s.sql}
+	var version string
+	var hasDSQLView bool
+	if _, err := query1(ctx, on, []any{&version, &hasDSQLView, &v.citus}, detectSQL); err != nil {
 		return nil, err
 	}
-	if v.citus {
-		v.sql = s.citusSQL()
-		v.floors = false
+	v.relative = relativeOf(version, hasDSQLView)
+	switch old := s.detected.Load(); {
+	case old != nil && old.citus == v.citus && old.relative == v.relative:
+		return old, nil
+	case v.citus:
+		v.sql = new(render(s.tables, forCitus))
+	case v.relative.found():
+		v.sql = new(render(s.tables, withoutFloors))
 	}
 	s.detected.Store(v)
 	return v, nil

@@ -81,9 +81,8 @@ ORDER BY age(t.id) DESC`
 
 // oldWriter warns of the transaction that holds the floors back, if it has long been open.
 func (in *inspector) oldWriter(ctx context.Context, on querier) error {
-	v, err := in.store.variant(ctx, on)
-	if err != nil || !v.floors {
-		return err
+	if !in.variant.hasFloors() {
+		return nil
 	}
 	var sees bool
 	if _, err := query1(ctx, on, []any{&sees}, seesTransactionsSQL, in.store.name("{done}")); err != nil || !sees {

@@ -1,0 +1,28 @@
+package postgres
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// lostWorkerText matches the errors by which Citus reports a lost connection without an SQLSTATE of class 08. It does not translate them.
+var lostWorkerText = regexp.MustCompile(`^(failure on connection marked as essential|failed to (complete )?COPY |could not connect to any active placements)`)
+
+// lostWorker reports whether a Citus coordinator has lost its connection to a worker.
+func lostWorker(err *pgconn.PgError) bool { return lostWorkerText.MatchString(err.Message) }
+
+// shardSuffix matches what Citus appends to the name of a shard's constraint: the shard's number and, if it had to
+// shorten the name, a hash before that.
+var shardSuffix = regexp.MustCompile(`(_[0-9a-f]{8})?_[0-9]{6,}\b`)
+
+// namesOnShard reports whether an error's message names a shard's copy of the constraint. Citus passes on no other field that does.
+func namesOnShard(message, constraint string) bool {
+	return slices.ContainsFunc(shardSuffix.FindAllString(message, -1), func(suffix string) bool {
+		room := max(0, longestName-len(suffix))
+		kept := strings.ToValidUTF8(constraint[:min(room, len(constraint))], "")
+		return strings.Contains(message, kept+suffix)
+	})
+}
