@@ -116,8 +116,11 @@ func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, look, owner 
 // are times: the floor may pass a seq that is older than insertWait.
 //
 // If other nodes write, each has its own counter and hides its open transactions. There the
-// horizon is zero, so no floor rises.
+// horizon is zero, so no floor rises. It is also zero on a [relative], which may ignore READ UNCOMMITTED.
 func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floors) (h dialect.Horizon, err error) {
+	if s.floorless.Load() {
+		return h, nil
+	}
 	floor := lowest(floors.Lanes)
 	began := monotonic()
 	var added, there int64

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -20,47 +21,66 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 	var found diagnose.Report
 	// Use READ COMMITTED: a snapshot cannot read a table that a migration has altered since it began (error 1412).
 	err := readCommitted(ctx, db, func(tx *sql.Tx) error {
-		st, err := s.standing(ctx, tx)
-		found.Server, found.Schema = serverName(st.server), st.schema
-		if text := tooOld(st.server); text != "" {
-			found.Problemf("%s", text)
+		r, err := s.identify(ctx, tx)
+		if err != nil {
+			return r.explain(err)
 		}
-		if errors.Is(err, errNoDatabase) {
-			found.Problemf("%v", err)
+		s.floorless.Store(r.found())
+		found.Server = r.name
+		if r.refusal != nil {
+			found.Problemf("%v", r.refusal)
+			found.Lanes = s.tables.Lanes // otherwise Check would call the tables missing, and advise a migration
 			return nil
 		}
-		if err != nil {
-			return err
+		if r.found() {
+			found.Warnf("%s", r.warning)
 		}
-		if err := s.inspectSession(ctx, tx, st.server, &found); err != nil {
-			return err
-		}
-		found.Identity = s.identity(st)
-		diagnose.Judge(&st.Facts, &found)
-		s.Inspected(found.Version)
-		if !st.Usable() {
-			return nil
-		}
-		if err := s.foreignKeys(ctx, tx, st, &found); err != nil {
-			return err
-		}
-		c, err := s.counter(ctx, tx, sampledRows)
-		if err != nil {
-			return err
-		}
-		if c.harmful() {
-			found.Problemf("the counter of %s is at %d, behind number %d that is in use, so new messages would overtake older ones: %s",
-				s.name("{ready}"), c.next, c.highest, diagnose.Migrate)
-		} else if c.behind() {
-			found.Warnf("the counter of %s is at %d, behind number %d of a done message, so numbers repeat: %s",
-				s.name("{ready}"), c.next, c.highest, diagnose.Migrate)
-		}
-		return s.inspectTables(ctx, tx, st, &found)
+		return r.explain(s.inspect(ctx, tx, &found))
 	})
 	if hasNumber(err, 1044) { // ER_DBACCESS_DENIED_ERROR
 		err = fmt.Errorf("%w: give the user a role of `outbox schema --grants`, and activate it with SET DEFAULT ROLE", err)
 	}
 	return found.Inspection, err
+}
+
+// inspect examines a server that is not refused.
+func (s *store) inspect(ctx context.Context, tx *sql.Tx, found *diagnose.Report) error {
+	st, err := s.standing(ctx, tx)
+	found.Server, found.Schema = cmp.Or(found.Server, serverName(st.server)), st.schema
+	if text := tooOld(st.server); text != "" {
+		found.Problemf("%s", text)
+	}
+	if errors.Is(err, errNoDatabase) {
+		found.Problemf("%v", err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := s.inspectSession(ctx, tx, st.server, found); err != nil {
+		return err
+	}
+	found.Identity = s.identity(st)
+	diagnose.Judge(&st.Facts, found)
+	s.Inspected(found.Version)
+	if !st.Usable() {
+		return nil
+	}
+	if err := s.foreignKeys(ctx, tx, st, found); err != nil {
+		return err
+	}
+	c, err := s.counter(ctx, tx, sampledRows)
+	if err != nil {
+		return err
+	}
+	if c.harmful() {
+		found.Problemf("the counter of %s is at %d, behind number %d that is in use, so new messages would overtake older ones: %s",
+			s.name("{ready}"), c.next, c.highest, diagnose.Migrate)
+	} else if c.behind() {
+		found.Warnf("the counter of %s is at %d, behind number %d of a done message, so numbers repeat: %s",
+			s.name("{ready}"), c.next, c.highest, diagnose.Migrate)
+	}
+	return s.inspectTables(ctx, tx, st, found)
 }
 
 // serverName returns the server's name and version.
@@ -70,8 +90,6 @@ func serverName(version string) string {
 		return ""
 	case strings.Contains(version, "MariaDB"):
 		return "MariaDB " + version
-	case strings.Contains(version, "TiDB"):
-		return "TiDB " + version
 	}
 	return "MySQL " + version
 }
@@ -81,10 +99,6 @@ var numbers = regexp.MustCompile(`^(?:5\.5\.5-)?(\d+)\.(\d+)\.(\d+)`)
 
 // tooOld describes why the server's version is unsupported, or returns "".
 func tooOld(version string) string {
-	if strings.Contains(version, "TiDB") {
-		return fmt.Sprintf("the server is TiDB (%s), which accepts SKIP LOCKED but locks nothing, so two relays would own a lane: "+
-			"use MySQL or MariaDB", version)
-	}
 	match := numbers.FindStringSubmatch(version)
 	if match == nil {
 		return ""

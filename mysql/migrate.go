@@ -162,7 +162,8 @@ func (s *store) prepare(ctx context.Context, tx *sql.Tx, found standing, work di
 	return nil
 }
 
-// alter runs do under the migration lock, waiting at most the given seconds for each table.
+// alter runs do under the migration lock, waiting at most the given seconds for each table. It refuses a server
+// that is known to break a guarantee.
 func (s *store) alter(ctx context.Context, db dialect.DB, seconds int, wait time.Duration, do func(tx *sql.Tx) error) (err error) {
 	// The lock belongs to a session, and the transaction holds on to one. The transaction ignores cancellation, so that
 	// the lock is released before the session returns to the pool.
@@ -178,6 +179,14 @@ func (s *store) alter(ctx context.Context, db dialect.DB, seconds int, wait time
 			err = undone
 		}
 	}()
+	r, err := s.identify(ctx, tx)
+	defer func() { err = r.explain(err) }()
+	if err != nil {
+		return err
+	}
+	if r.refusal != nil {
+		return r.refusal
+	}
 	free, err := lockMigration(ctx, tx, wait)
 	if err != nil {
 		return err

@@ -19,7 +19,8 @@
 //
 // A message too large for max_allowed_packet is refused before it is sent. The binary log
 // must not use STATEMENT format, which the servers refuse at READ COMMITTED. Multi-primary
-// clusters have rules of their own; see docs/engines.md.
+// clusters have rules of their own; see docs/engines.md. TiDB and sharded Vitess are refused;
+// see docs/distributed.md.
 //
 // The seq column is AUTO_INCREMENT, which rises within and across inserts in every
 // innodb_autoinc_lock_mode. Gaps are harmless.

@@ -11,7 +11,6 @@ import (
 // misbehave.
 func TestVersions(t *testing.T) {
 	for version, want := range map[string]string{
-		"8.0.11-TiDB-v8.5.6":               "TiDB",
 		"5.7.44-log":                       "8.0.13",
 		"8.0.12":                           "8.0.13",
 		"8.0.13":                           "",

@@ -16,6 +16,8 @@ type store struct {
 	sql    statements
 	// beforeSwap runs before Migrate swaps the meta table. Tests replace it.
 	beforeSwap func(context.Context) error
+	// floorless reports whether Inspect has found a server on which floors cannot hold.
+	floorless atomic.Bool
 	// polled is set for a short time after a poll in a transaction, if the session had autocommit.
 	polled hint
 	// few and many cache whether the last count found fewer than readyAboveRows ready rows in all lanes (few) or not
