@@ -78,8 +78,8 @@ jobs:
         if: startsWith(matrix.server, 'postgres')
       - run: make test-all examples
 
-  # The conformance suite on one node of each. Neither has been run yet, so a failure does
-  # not fail the workflow. Once one passes, require it and update docs/engines.md.
+  # The conformance suite on one node of each. None has been run yet, so a failure does
+  # not fail the workflow. Once one passes, require it and update docs/distributed.md.
   compatible:
     name: ${{ matrix.name }}
     runs-on: ubuntu-latest
@@ -100,6 +100,12 @@ jobs:
               yugabytedb/yugabyte:latest bin/yugabyted start --background=false
               --tserver_flags=yb_enable_read_committed_isolation=true,ysql_sequence_cache_minval=1
             dsn: postgres://yugabyte@127.0.0.1:5433/yugabyte?sslmode=disable
+          - name: Vitess
+            port: 33577 # PORT + 3
+            server: >-
+              --env PORT=33574 --env KEYSPACES=test --env NUM_SHARDS=1 --env MYSQL_BIND_HOST=0.0.0.0
+              vitess/vttestserver:mysql80
+            dsn: mysql://root@127.0.0.1:33577/test
     env:
       OUTBOX_DSN: ${{ matrix.dsn }}
     steps:
@@ -109,6 +115,10 @@ jobs:
           go-version: stable
       - run: docker run --detach --name server --publish 127.0.0.1:${{ matrix.port }}:${{ matrix.port }} ${{ matrix.server }}
       - run: until psql "$OUTBOX_DSN" --command 'SELECT version()'; do sleep 2; done
+        if: startsWith(matrix.dsn, 'postgres')
+        timeout-minutes: 5
+      - run: until mysql --host 127.0.0.1 --port ${{ matrix.port }} --user root --execute 'SHOW TABLES' test; do sleep 2; done
+        if: startsWith(matrix.dsn, 'mysql')
         timeout-minutes: 5
       - run: go run ./cmd/outbox conformance
       - run: docker logs --tail 100 server
