@@ -9,7 +9,7 @@ import (
 )
 
 // lostWorkerText matches the errors by which Citus reports a lost connection without an SQLSTATE of class 08. It does not translate them.
-var lostWorkerText = regexp.MustCompile(`^(failure on connection marked as essential|failed to (complete )?COPY |could not connect to any active placements)`)
+var lostWorkerText = regexp.MustCompile(`^(failure on connection marked as essential|failed to (COPY|complete COPY|prepare transaction) |could not connect to any active placements)`)
 
 // lostWorker reports whether a Citus coordinator has lost its connection to a worker.
 func lostWorker(err *pgconn.PgError) bool { return lostWorkerText.MatchString(err.Message) }

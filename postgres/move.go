@@ -42,7 +42,10 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		},
 		Drop: []string{`DROP FUNCTION {object:move_refuse}()`, `DROP TABLE {object:move}`},
 		Trigger: func(t sqlmove.Trigger) []string {
-			if t.Event == "DELETE" {
+			// Citus puts no trigger on a shard if it includes TRUNCATE. The move's first read has detected the variant.
+			v := s.detected.Load()
+			citus := v != nil && v.citus
+			if t.Event == "DELETE" && !citus {
 				t.Event += " OR TRUNCATE"
 			}
 			return []string{untrigger(t), "CREATE TRIGGER " + t.Name + " BEFORE " + t.Event + " ON " + t.Table +

@@ -280,7 +280,9 @@ UPDATE "Odd ""x"""."order_meta" SET step = 4;
 -- PostgreSQL 13.
 ALTER TABLE "Odd ""x"""."order_meta" ADD COLUMN IF NOT EXISTS outbox_id uuid;
 ALTER TABLE "Odd ""x"""."order_meta" ALTER COLUMN outbox_id SET DEFAULT md5(random()::text || clock_timestamp()::text)::uuid;
-UPDATE "Odd ""x"""."order_meta" SET outbox_id = DEFAULT WHERE outbox_id IS NULL;
+-- This sets the default in the existing row. Citus would refuse that in an UPDATE.
+INSERT INTO "Odd ""x"""."order_meta" (version, lanes) SELECT version, lanes FROM "Odd ""x"""."order_meta" WHERE outbox_id IS NULL
+ON CONFLICT (one) DO UPDATE SET outbox_id = excluded.outbox_id;
 UPDATE "Odd ""x"""."order_meta" SET step = 5;
 
 -- step 6: receivers --
@@ -434,7 +436,8 @@ WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
 
 -- insert --
 INSERT INTO "Odd ""x"""."order" (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
-VALUES ($1::int, $2::text::uuid, $3::text, $4::text, $5::bigint, $6::text, $7::text, $8::bytea, $9::text, $10::bigint, $11::int)
+SELECT $1::int, $2::text::uuid, $3::text, $4::text, $5::bigint, $6::text, $7::text, $8::bytea, $9::text, $10::bigint, $11::int
+RETURNING 1
 
 -- insertMany --
 INSERT INTO "Odd ""x"""."order" (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
@@ -442,6 +445,7 @@ SELECT m.lane, m.id::uuid, m.topic, m.key, m.key_hash, m.type, m.content_type, m
 FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::bigint[], $11::int[])
     WITH ORDINALITY AS m(lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay, place)
 ORDER BY m.place
+RETURNING 1
 
 -- schedule --
 INSERT INTO "Odd ""x"""."order_parked" (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay, state, available_at)
@@ -450,6 +454,7 @@ SELECT m.lane, m.id::uuid, m.topic, m.key, m.key_hash, m.type, m.content_type, m
 FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::bigint[], $11::int[], $12::bigint[])
     WITH ORDINALITY AS m(lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay, delay, place)
 ORDER BY m.place
+RETURNING 1
 
 -- surfaceDue --
 SELECT
@@ -697,13 +702,10 @@ WITH fence AS (
 SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL
 
 -- publishParked --
-WITH gone AS (
-    DELETE FROM "Odd ""x"""."order_parked"
-    WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
+DELETE FROM "Odd ""x"""."order_parked"
+WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING key_hash
-)
-SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL
+RETURNING key_hash
 
 -- publishParkedArchive --
 WITH gone AS (
@@ -711,12 +713,11 @@ WITH gone AS (
     WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
-), kept AS (
-    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
-    FROM gone ORDER BY seq, pos
 )
-SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL
+INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
+FROM gone ORDER BY seq, pos
+RETURNING key_hash
 
 -- fail --
 WITH gone AS (
@@ -724,35 +725,31 @@ WITH gone AS (
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
-), kept AS (
-    INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
-        attempts, reason, blocking, state, available_at)
-    SELECT g.lane, g.seq, g.id, g.topic, g.key, g.key_hash, g.type, g.content_type, g.payload, g.headers, g.created_at, g.revision, g.replay,
-        f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
-        CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
-        CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
-    FROM gone AS g, LATERAL (SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
-            ($7::bool[])[nth] AS blocking, ($8::text[])[nth] AS reason
-            FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
-    ORDER BY g.seq
 )
-SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL
+INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
+    attempts, reason, blocking, state, available_at)
+SELECT g.lane, g.seq, g.id, g.topic, g.key, g.key_hash, g.type, g.content_type, g.payload, g.headers, g.created_at, g.revision, g.replay,
+    f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
+    CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+    CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
+FROM gone AS g, LATERAL (SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
+            ($7::bool[])[nth] AS blocking, ($8::text[])[nth] AS reason
+        FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
+ORDER BY g.seq
+RETURNING key_hash
 
 -- failParked --
-WITH changed AS (
-    UPDATE "Odd ""x"""."order_parked" AS p
-    SET parked_at = clock_timestamp(), (attempts, reason, blocking, state, available_at) = (
-        SELECT f.attempts, f.reason, f.blocking AND p.key_hash IS NOT NULL,
-            CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
-            CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
-        FROM (SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
+UPDATE "Odd ""x"""."order_parked" AS p
+SET parked_at = clock_timestamp(), (attempts, reason, blocking, state, available_at) = (
+    SELECT f.attempts, f.reason, f.blocking AND p.key_hash IS NOT NULL,
+        CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+        CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
+    FROM (SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
             ($7::bool[])[nth] AS blocking, ($8::text[])[nth] AS reason
-            FROM array_position($3::uuid[], p.id, width_bucket(p.pos - 1, $2::bigint[]) + 1) AS nth) AS f)
-    WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
+        FROM array_position($3::uuid[], p.id, width_bucket(p.pos - 1, $2::bigint[]) + 1) AS nth) AS f)
+WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING p.key_hash
-)
-SELECT DISTINCT key_hash FROM changed WHERE key_hash IS NOT NULL
+RETURNING p.key_hash
 
 -- hold --
 WITH gone AS (
@@ -760,12 +757,11 @@ WITH gone AS (
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
-), kept AS (
-    INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
-    FROM gone ORDER BY seq
 )
-SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL
+INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
+FROM gone ORDER BY seq
+RETURNING key_hash
 
 -- promote --
 WITH first AS MATERIALIZED (
@@ -841,12 +837,11 @@ WITH gone AS (
     WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
     RETURNING *
-), kept AS (
-    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
-    FROM gone ORDER BY seq
 )
-SELECT count(*) FROM gone
+INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
+FROM gone ORDER BY seq
+RETURNING 1
 
 -- edit --
 UPDATE "Odd ""x"""."order_parked" SET headers = $1::text, payload = $2::bytea WHERE pos = $3::bigint
@@ -879,10 +874,13 @@ INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id) VALUES ($1::text, $
 ON CONFLICT (consumer, message_id) DO NOTHING
 
 -- recordAll --
-INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id)
-SELECT $1::text, n.id FROM unnest($2::text[]) WITH ORDINALITY AS n (id, nth) ORDER BY n.nth
-ON CONFLICT (consumer, message_id) DO NOTHING
-RETURNING message_id, txid_current()
+WITH fresh AS (
+    INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id)
+    SELECT $1::text, n.id FROM unnest($2::text[]) WITH ORDINALITY AS n (id, nth) ORDER BY n.nth
+    ON CONFLICT (consumer, message_id) DO NOTHING
+    RETURNING message_id
+)
+SELECT message_id, txid_current() FROM fresh
 
 -- recorded --
 SELECT (SELECT true FROM "Odd ""x"""."order_inbox", generate_subscripts('{1}'::int[], 1) WHERE consumer = $1::text
@@ -907,11 +905,14 @@ SELECT 1 WHERE ($3::bigint = 0 OR EXISTS (SELECT FROM "Odd ""x"""."order_lane" W
         AND message_id BETWEEN n.id AND n.id ORDER BY message_id LIMIT 1) IS NULL)
 
 -- recordAfter --
-INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id)
-SELECT $4::text, unnest((SELECT $5::text[] || $6::text))
-FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
-ON CONFLICT (consumer, message_id) DO NOTHING
-RETURNING CASE WHEN message_id = ANY ($5::text[]) THEN 0 ELSE txid_current() END
+WITH fresh AS (
+    INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id)
+    SELECT $4::text, unnest((SELECT $5::text[] || $6::text))
+    FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+    ON CONFLICT (consumer, message_id) DO NOTHING
+    RETURNING message_id
+)
+SELECT CASE WHEN message_id = ANY ($5::text[]) THEN 0 ELSE txid_current() END FROM fresh
 
 -- recordedAll --
 SELECT i.message_id FROM unnest($2::text[]) AS n (id),
@@ -927,9 +928,11 @@ WHERE ctid = ANY (ARRAY(
   AND ($1::text IS NOT NULL OR (SELECT count(*) FROM generate_series(1, 4000000)) = 0)
 
 -- recordTracked --
+WITH fresh AS (
 INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id) VALUES ($1::text, $2::text)
 ON CONFLICT (consumer, message_id) DO NOTHING
-RETURNING txid_current()
+RETURNING 1)
+SELECT txid_current() FROM fresh
 
 -- survives --
 SELECT 1 WHERE txid_current_if_assigned() = $1::bigint OR txid_status($1::bigint) = 'committed'
@@ -952,19 +955,21 @@ FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::tex
     WITH ORDINALITY AS m(lane, id, topic, key, key_hash, type, content_type, payload, headers, behind, replay, place)
 JOIN k ON k.key_hash = m.key_hash AND k.key = m.key
 ORDER BY m.place
+RETURNING 1
 
 -- reviseGiven --
-WITH last AS (
-    SELECT n.messages, n.first, r.key_hash, r.key, r.revision
-    FROM unnest($12::bigint[], $13::text[], $14::bigint[], $15::bigint[]) AS n(key_hash, key, messages, first)
-    CROSS JOIN LATERAL (
-        SELECT key_hash, key, revision FROM "Odd ""x"""."order_revision", generate_subscripts('{1}'::int[], 1)
-        WHERE key_hash = n.key_hash AND key BETWEEN n.key AND n.key
-        ORDER BY key LIMIT 1 FOR UPDATE) AS r
-), fits AS (
-    SELECT count(*) FROM last
-    HAVING count(*) = cardinality($12::bigint[]) AND bool_and(first IN (0, revision + 1))
-), k AS (
+WITH k AS (
+    WITH last AS (
+        SELECT n.messages, n.first, r.key_hash, r.key, r.revision
+        FROM unnest($12::bigint[], $13::text[], $14::bigint[], $15::bigint[]) AS n(key_hash, key, messages, first)
+        CROSS JOIN LATERAL (
+            SELECT key_hash, key, revision FROM "Odd ""x"""."order_revision", generate_subscripts('{1}'::int[], 1)
+            WHERE key_hash = n.key_hash AND key BETWEEN n.key AND n.key
+            ORDER BY key LIMIT 1 FOR UPDATE) AS r
+    ), fits AS (
+        SELECT count(*) FROM last
+        HAVING count(*) = cardinality($12::bigint[]) AND bool_and(first IN (0, revision + 1))
+    )
     INSERT INTO "Odd ""x"""."order_revision" AS r (key_hash, key, revision)
     SELECT key_hash, key, revision + messages FROM last WHERE EXISTS (SELECT FROM fits)
     ON CONFLICT (key_hash, key) DO UPDATE SET revision = excluded.revision
@@ -976,6 +981,7 @@ FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::tex
     WITH ORDINALITY AS m(lane, id, topic, key, key_hash, type, content_type, payload, headers, behind, replay, place)
 JOIN k ON k.key_hash = m.key_hash AND k.key = m.key
 ORDER BY m.place
+RETURNING 1
 
 -- take --
 INSERT INTO "Odd ""x"""."order_revision" (key_hash, key, revision)
@@ -999,16 +1005,14 @@ WHERE done_at >= (date_trunc('day', statement_timestamp() AT TIME ZONE 'UTC') + 
 ORDER BY done_at DESC LIMIT 1
 
 -- advance --
-WITH last AS (
+INSERT INTO "Odd ""x"""."order_progress" (consumer, key_hash, key, revision)
+SELECT $1::text, $2::bigint, $3::text, $4::bigint FROM (
 SELECT revision FROM "Odd ""x"""."order_progress", generate_subscripts('{1}'::int[], 1)
 WHERE consumer = $1::text AND key_hash = $2::bigint AND key BETWEEN $3::text AND $3::text
-ORDER BY key LIMIT 1 FOR UPDATE
-), next AS (
-    INSERT INTO "Odd ""x"""."order_progress" (consumer, key_hash, key, revision)
-    SELECT $1::text, $2::bigint, $3::text, $4::bigint FROM last WHERE last.revision = $4::bigint - 1
-    ON CONFLICT (consumer, key_hash, key) DO UPDATE SET revision = excluded.revision
-)
-SELECT revision FROM last
+ORDER BY key LIMIT 1 FOR UPDATE) AS last
+WHERE last.revision = $4::bigint - 1
+ON CONFLICT (consumer, key_hash, key) DO UPDATE SET revision = excluded.revision
+RETURNING revision - 1
 
 -- beginProgress --
 INSERT INTO "Odd ""x"""."order_progress" (consumer, key_hash, key, revision) VALUES ($1::text, $2::bigint, $3::text, 1)
@@ -1025,7 +1029,8 @@ ON CONFLICT (consumer, key_hash, key) DO UPDATE SET revision = excluded.revision
 
 -- writeAudit --
 INSERT INTO "Odd ""x"""."order_audit" (id, ended, who, action, selection, why, changed, failure)
-VALUES ($1::uuid, $2::boolean, $3::text, $4::text, $5::text, $6::text, $7::bigint, $8::text)
+SELECT $1::uuid, $2::boolean, $3::text, $4::text, $5::text, $6::text, $7::bigint, $8::text
+RETURNING 1
 
 -- audit --
 SELECT b.pos, b.id, b.who, b.action, b.selection, b.why, b.written_at,
@@ -1270,6 +1275,7 @@ WITH gone AS (
 INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
 SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded', 'its deadline passed'
 FROM gone ORDER BY seq
+RETURNING 1
 
 -- expireParked --
 WITH gone AS (
@@ -1277,12 +1283,11 @@ WITH gone AS (
     WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
-), kept AS (
-    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', 'its deadline passed'
-    FROM gone ORDER BY seq, pos
 )
-SELECT DISTINCT key_hash FROM gone WHERE key_hash IS NOT NULL
+INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', 'its deadline passed'
+FROM gone ORDER BY seq, pos
+RETURNING key_hash
 
 -- shelves --
 SELECT l.lane, l.epoch, l.owner <> '', l.lease_until <= statement_timestamp() OR l.owner IN ('', $1::text), s.available_at
@@ -1327,7 +1332,8 @@ DELETE FROM "Odd ""x"""."order_control" WHERE kind = $1::text AND name = $2::tex
 
 -- swapAll --
 UPDATE "Odd ""x"""."order_control"
-SET number = ($4::bigint[])[array_position($2::text[], name)], value = ($5::text[])[array_position($2::text[], name)]
+SET number = coalesce(($4::bigint[])[array_position($2::text[], name)], number),
+    value = coalesce(($5::text[])[array_position($2::text[], name)], value)
 WHERE ctid = ANY (ARRAY(
     SELECT e.ctid FROM unnest($2::text[], $3::bigint[]) AS n (name, number), LATERAL (
         SELECT ctid, number FROM "Odd ""x"""."order_control", generate_series(1, 1000)
@@ -1445,15 +1451,14 @@ WHERE EXISTS (
 ORDER BY l.lane
 
 -- requeue --
-WITH changed AS (
-    UPDATE "Odd ""x"""."order_parked" AS p
-    SET state = CASE WHEN p.state <> 'dead' THEN p.state WHEN p.key_hash IS NULL THEN 'retry' ELSE 'held' END,
-        available_at = CASE WHEN p.state <> 'dead' OR p.key_hash IS NULL THEN clock_timestamp() END,
-        blocking = p.blocking AND p.state <> 'dead',
-        attempts = CASE WHEN p.state <> 'dead' THEN p.attempts ELSE 0 END
-    WHERE p.pos = ANY (ARRAY(
-        SELECT p.pos FROM "Odd ""x"""."order_parked" AS p
-        WHERE p.lane = $1::int AND (p.state = 'dead' OR p.available_at > statement_timestamp())
+UPDATE "Odd ""x"""."order_parked" AS p
+SET state = CASE WHEN p.state <> 'dead' THEN p.state WHEN p.key_hash IS NULL THEN 'retry' ELSE 'held' END,
+    available_at = CASE WHEN p.state <> 'dead' OR p.key_hash IS NULL THEN clock_timestamp() END,
+    blocking = p.blocking AND p.state <> 'dead',
+    attempts = CASE WHEN p.state <> 'dead' THEN p.attempts ELSE 0 END
+WHERE p.pos = ANY (ARRAY(
+    SELECT p.pos FROM "Odd ""x"""."order_parked" AS p
+    WHERE p.lane = $1::int AND (p.state = 'dead' OR p.available_at > statement_timestamp())
       AND p.id = ANY ($3::text[]::uuid[])
       AND p.lane = $4::int
       AND p.key_hash = $5::bigint
@@ -1461,11 +1466,9 @@ WITH changed AS (
       AND p.topic = $7::text
       AND p.type = $8::text
       AND p.state = ANY ($9::text[])
-        ORDER BY p.seq, p.pos
-        LIMIT $2::bigint))
-    RETURNING p.key_hash
-)
-SELECT key_hash, count(*) FROM changed GROUP BY key_hash
+    ORDER BY p.seq, p.pos
+    LIMIT $2::bigint))
+RETURNING p.key_hash
 
 -- discardLanes --
 SELECT l.lane
@@ -1496,13 +1499,12 @@ WITH gone AS (
         ORDER BY p.pos
         LIMIT $2::bigint))
     RETURNING *
-), kept AS (
-    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
-        CASE WHEN state = 'scheduled' THEN '[outbox due] ' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
-    FROM gone ORDER BY seq, pos
 )
-SELECT key_hash, count(*) FROM gone GROUP BY key_hash
+INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
+    CASE WHEN state = 'scheduled' THEN '[outbox due] ' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
+FROM gone ORDER BY seq, pos
+RETURNING key_hash
 
 -- findReady --
 SELECT r.seq, r.id FROM "Odd ""x"""."order" AS r
