@@ -9,6 +9,8 @@
 // It asks Pgpool-II to send its reads to the primary. If any proxy sends a relay's read to a
 // standby, the read fails.
 //
+// It detects Citus, and then serves a distributed schema through the coordinator; see docs/citus.md.
+//
 // Every statement is written for READ COMMITTED, and the engine's transactions ask for
 // it. Once Check has seen a stricter default, single statements get such a transaction
 // too. A relay calls Check when it starts.
