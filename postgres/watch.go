@@ -30,6 +30,8 @@ SELECT set_config(name, value, $1::boolean) FROM (VALUES
     ('enable_sort', 'off'), ('enable_incremental_sort', 'off'), ('synchronous_commit', 'off')) AS s (name, value)
 WHERE current_setting(name, true) IS NOT NULL`
 
+const watchSessionSQL = `SELECT pg_backend_pid(), EXISTS (SELECT FROM pg_catalog.pg_extension WHERE extname = 'citus')`
+
 // watchOneSQL checks one outbox for work; see [sqlstore.PerOutbox].
 const watchOneSQL = `({i},
     (SELECT lane FROM {ready} ORDER BY lane DESC, seq DESC LIMIT 1) IS NOT NULL
@@ -75,13 +77,16 @@ type watch struct {
 	// direct reports whether the session has no pooler in between. A pooler would pass session settings on to other
 	// clients, so behind a pooler each statement runs in its own transaction.
 	direct bool
+	// settings holds statements like watchSettingsSQL.
+	settings []string
 }
 
 // Watch implements [dialect.Watcher]. It detects a pooler by the backend process id, because a pooler gives its clients
 // a fake one.
 func (engine) Watch(ctx context.Context, session *sql.Conn) (dialect.Watch, error) {
 	var pid uint32
-	if _, err := query1(ctx, session, []any{&pid}, `SELECT pg_backend_pid()`); err != nil {
+	var citus bool
+	if _, err := query1(ctx, session, []any{&pid, &citus}, watchSessionSQL); err != nil {
 		return nil, err
 	}
 	w := &watch{looks: sqlstore.Looks{Session: session, Render: func(t []dialect.Tables) string { return toPrimary(renderWatch(t)) }}}
@@ -91,10 +96,26 @@ func (engine) Watch(ctx context.Context, session *sql.Conn) (dialect.Watch, erro
 		}
 		return nil
 	})
-	if w.direct {
-		err = run(ctx, session, watchSettingsSQL, false)
+	var result dialect.Watch = w
+	w.settings = []string{watchSettingsSQL}
+	if citus {
+		result = &citusWatch{watch: w, lost: make(map[citusNode]<-chan time.Time)}
+		w.settings = append(w.settings, citusWatchSettingsSQL)
 	}
-	return w, err
+	if w.direct {
+		err = w.configure(ctx, session)
+	}
+	return result, err
+}
+
+// configure applies the settings to a direct session, or else to a transaction.
+func (w *watch) configure(ctx context.Context, on execer) error {
+	for _, text := range w.settings {
+		if err := run(ctx, on, text, !w.direct); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Close implements [io.Closer]. It ends the session, which a pgxpool would otherwise lend again with the watch's settings.
@@ -122,7 +143,7 @@ func (w *watch) numbers(ctx context.Context, text string, args ...any) ([]int, e
 	}
 	var list []int
 	_, err := inTx(ctx, w.looks.Session, func(tx *sql.Tx) (_ bool, err error) {
-		err = run(ctx, tx, watchSettingsSQL, true)
+		err = w.configure(ctx, tx)
 		if err == nil {
 			list, err = query(ctx, tx, sqlstore.One[int], text, args...)
 		}
@@ -146,13 +167,19 @@ func (w *watch) Locked(ctx context.Context, t dialect.Tables) bool {
 }
 
 func (w *watch) Renew(ctx context.Context, beats []dialect.Heartbeat) (bool, error) {
+	found, err := w.renew(ctx, watchRenewSQL, beats)
+	return found == len(beats), err
+}
+
+// renew sends heartbeats in a format like watchRenewSQL, and returns how many entries it found.
+func (w *watch) renew(ctx context.Context, format string, beats []dialect.Heartbeat) (int, error) {
 	updates, results, owners := make([]string, len(beats)), make([]string, len(beats)), make([]any, len(beats))
 	for i, b := range beats {
-		updates[i] = dialect.Expand(fmt.Sprintf(watchRenewSQL, i, sqlstore.Micros(b.TTL), i+1), b.Tables, quote)
+		updates[i] = dialect.Expand(fmt.Sprintf(format, i, sqlstore.Micros(b.TTL), i+1), b.Tables, quote)
 		results[i], owners[i] = fmt.Sprintf("TABLE r%d", i), b.Owner
 	}
 	found, err := w.numbers(ctx, "WITH "+strings.Join(updates, ", ")+" "+strings.Join(results, " UNION ALL "), owners...)
-	return len(found) == len(beats), err
+	return len(found), err
 }
 
 const allSchemasSQL = `

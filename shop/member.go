@@ -27,6 +27,7 @@ type Member struct {
 	source       *source
 	log          *slog.Logger
 	share        share
+	link         atomic.Pointer[link]
 	born         time.Time
 	inspection   atomic.Pointer[dialect.Inspection] // saved by the check that is running
 	warned       bool                               // the warning about another entry has been logged; claims.mu guards it
@@ -66,6 +67,7 @@ func newMember(s *server, src *source, name, schema string) *Member {
 	}
 	m.ctx, m.stop = context.WithCancel(s.ctx)
 	m.share.setLocked(false)
+	m.link.Store(newLink())
 	m.purging.last = time.Now()
 	previous, _ := s.shop.names.Swap(name, m)
 	s.leaving.Go(func() {
@@ -187,7 +189,7 @@ func (m *Member) live(ctx context.Context) {
 	<-ctx.Done()
 	asleep := m.Status().Asleep // Status takes the server's lock, after which no new job can start
 	m.jobs.Wait()
-	if !asleep {
+	if !asleep && m.whyCutOff() == nil {
 		m.withdraw(attached)
 	}
 	if m.server.ctx.Err() == nil {
@@ -233,7 +235,9 @@ func (m *Member) onlySlow(ctx context.Context, err error) bool {
 
 // setErr records whether the outbox can be served, and logs a change.
 func (m *Member) setErr(err error) {
-	m.share.setLocked(errors.Is(err, errLocked))
+	cutOff := m.whyCutOff()
+	err = cmp.Or(cutOff, err)
+	m.share.setLocked(cutOff != nil || errors.Is(err, errLocked))
 	var before error
 	m.with(func() {
 		before = m.err
@@ -293,6 +297,8 @@ func (m *Member) deliver() {
 		select {
 		case <-m.ctx.Done():
 		case slots <- struct{}{}:
+			free := sync.OnceFunc(func() { <-slots })
+			stop := m.onCutOff(free) // the relay may then wait to settle until its node is back
 			var r *relay.Relay
 			m.with(func() {
 				r = m.binding.relay
@@ -304,7 +310,8 @@ func (m *Member) deliver() {
 				_, served := m.bound()
 				return gaveWay || !served
 			})
-			<-slots
+			stop()
+			free()
 			if refusal != nil {
 				m.setErr(refusal)
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 // runOne runs a shop with the outbox "a", which it polls once an hour.
-func runOne(t *testing.T, cfg Config) *Shop {
+func runOne(t *testing.T, cfg Config, changes ...func(*Entry)) *Shop {
 	t.Helper()
 	db, err := sqlite.Open(filepath.Join(t.TempDir(), "shop.db"))
 	if err != nil {
@@ -30,10 +30,14 @@ func runOne(t *testing.T, cfg Config) *Shop {
 		t.Fatal(err)
 	}
 	cfg.Logger = slog.New(slog.DiscardHandler)
-	s, err := New(cfg, &Entry{
+	e := &Entry{
 		Name: "a", DB: db, Dialect: sqlite.New(), Publisher: new(outboxtest.Publisher),
 		Relay: relay.Config{PollMin: time.Hour, PollMax: time.Hour},
-	})
+	}
+	for _, change := range changes {
+		change(e)
+	}
+	s, err := New(cfg, e)
 	if err != nil {
 		t.Fatal(err)
 	}

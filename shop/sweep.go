@@ -133,6 +133,10 @@ func (w *sweeper) sweep(ctx context.Context, members []*Member, next time.Time) 
 	if err := w.connect(ctx); err != nil {
 		return err
 	}
+	members, err := w.probe(ctx, members)
+	if err != nil {
+		return err
+	}
 	for _, group := range w.prune() {
 		if err := w.look(ctx, group); err != nil {
 			return err

@@ -142,7 +142,11 @@ func (m *Member) start(c *chore, job func(context.Context, *binding)) {
 	}
 	m.jobs.Go(func() {
 		defer m.with(func() { c.running = false })
-		ctx, leave := share.hold(m.ctx)
+		ctx, abort := context.WithCancel(m.ctx)
+		defer abort()
+		stop := m.onCutOff(abort)
+		defer stop()
+		ctx, leave := share.hold(ctx)
 		defer leave()
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
