@@ -89,7 +89,7 @@ func (l layout) problem() string {
 			return "the server is a worker, and " + workerRemedy
 		case t.spread:
 			return fmt.Sprintf("Citus spreads %s over several nodes, which share no snapshot, so keys could lose their order: "+
-				"undo that with undistribute_table or recreate the table, and %s", t.table, layoutRemedy)
+				"undo that as docs/citus.md shows, and %s", t.table, layoutRemedy)
 		}
 	}
 	for _, t := range l.tables {
@@ -110,13 +110,14 @@ func (l layout) unmanaged() (literals []string) {
 	return literals
 }
 
-// cluster warns of what endangers an outbox on Citus.
+// cluster reports what endangers an outbox on Citus.
 func (in *inspector) cluster(ctx context.Context, on querier) error {
 	l := in.found.layout
 	plain := l.unmanaged()
 	if len(plain) > 0 && l.distributes && !l.onWorker {
 		in.Warnf("Citus does not commit plain tables atomically with distributed ones, so a crash can keep a change to those and lose its message or inbox record: "+
-			"distribute the outbox's schema, or run SELECT citus_add_local_table_to_metadata(t) FROM unnest(ARRAY[%s]::regclass[]) AS t", strings.Join(plain, ", "))
+			"stop all of the outbox's programs, run SELECT citus_add_local_table_to_metadata(t) FROM unnest(ARRAY[%s]::regclass[]) AS t; "+
+			"that resets the counters and their grants, so run `outbox migrate` and apply `outbox schema --grants` before you start them again", strings.Join(plain, ", "))
 	}
 	if len(plain) == len(l.tables) {
 		return nil
@@ -124,7 +125,24 @@ func (in *inspector) cluster(ctx context.Context, on querier) error {
 	if err := in.workerGuards(ctx, on); err != nil {
 		return err
 	}
+	if err := in.sequenceRights(ctx, on); err != nil {
+		return err
+	}
 	return in.clocks(ctx, on)
+}
+
+const deniedSequencesSQL = `
+SELECT s.name FROM unnest($1::text[], ARRAY['seq', 'pos', 'pos']) AS t (name, counter), pg_get_serial_sequence(t.name, t.counter) AS s (name)
+WHERE has_table_privilege(t.name, 'INSERT') AND NOT has_sequence_privilege(s.name, 'USAGE, UPDATE')`
+
+// sequenceRights checks that the role may use the sequences of the tables that it inserts into. Only Citus demands that.
+func (in *inspector) sequenceRights(ctx context.Context, on querier) error {
+	denied, err := query(ctx, on, sqlstore.One[string], deniedSequencesSQL, in.store.names([]string{"{ready}", "{parked}", "{done}"}))
+	if len(denied) > 0 {
+		in.Problemf("on Citus, an insert needs the table's sequence: apply `outbox schema --grants` again, or run GRANT USAGE ON SEQUENCE %s TO %s",
+			strings.Join(denied, ", "), quote(in.session.role))
+	}
+	return err
 }
 
 // clocks warns if the worker's clock differs from the coordinator's. Citus evaluates the time on the coordinator for

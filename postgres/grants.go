@@ -3,6 +3,7 @@ package postgres
 import (
 	"strings"
 
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -16,8 +17,18 @@ func (s *store) Grants() string {
 			"GRANT USAGE ON SCHEMA {schema} TO outbox_producer, outbox_relay, outbox_operator, outbox_consumer;\n"
 	}
 	// The server names the sequence of an identity after its table and column.
-	return s.name(strings.ReplaceAll(text, "{sequence:", schema+"{name:")+usage) + s.routineGrants()
+	return s.name(strings.ReplaceAll(text, "{sequence:", schema+"{name:")+usage) + dialect.Expand(citusGrantsSQL, s.tables, escape) + s.routineGrants()
 }
+
+// citusGrantsSQL looks the sequences up, because partitioning gives done a new one. See routineGrants for its semicolons.
+const citusGrantsSQL = `
+-- Only on Citus: a role that inserts also needs the table's sequence.
+DO $$ BEGIN IF to_regclass('pg_catalog.pg_dist_partition') IS NOT NULL THEN EXECUTE format(
+    'GRANT USAGE ON SEQUENCE %s, %s TO outbox_producer, outbox_relay, outbox_operator',
+    pg_get_serial_sequence(pg_typeof(NULL::{ready})::text, 'seq'), pg_get_serial_sequence(pg_typeof(NULL::{parked})::text, 'pos')); EXECUTE format(
+    'GRANT USAGE ON SEQUENCE %s TO outbox_relay, outbox_operator',
+    pg_get_serial_sequence(pg_typeof(NULL::{done})::text, 'pos')); END IF; END $$;
+`
 
 // routineGrants returns the grants of the routines. No line inside the block ends with a semicolon, because
 // migration tools would end the statement there.

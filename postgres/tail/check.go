@@ -87,7 +87,7 @@ func logged(ctx context.Context, db *sql.DB, tables dialect.Tables) error {
 		return fmt.Errorf("check the tail: %w", err)
 	}
 	if managed {
-		return errors.New("the log cannot be read, because Citus keeps the outbox's rows in a shard: run without the tail, and wake relays with Notify and Listen")
+		return errors.New("the log cannot be read, because Citus keeps the outbox's rows in a shard: run without the tail, and wake relays with --listen or Config.Listen")
 	}
 	return nil
 }
