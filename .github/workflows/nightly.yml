@@ -78,6 +78,22 @@ jobs:
         if: startsWith(matrix.server, 'postgres')
       - run: make test-all examples
 
+  # This job has never run. Once it passes, require it and update CONTRIBUTING.md.
+  citus:
+    runs-on: ubuntu-latest
+    timeout-minutes: 75
+    continue-on-error: true
+    env:
+      OUTBOX_TEST_CONTAINERS: citus
+      OUTBOX_REQUIRE: citus
+      OUTBOX_LONG: "1"
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
+        with:
+          go-version: stable
+      - run: go test -timeout 60m ./internal/testing/citus ./postgres/integration/citus
+
   # The conformance suite on one node of each. None has been run yet, so a failure does
   # not fail the workflow. Once one passes, require it and update docs/distributed.md.
   compatible:

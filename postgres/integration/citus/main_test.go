@@ -9,9 +9,12 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/citus"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
+	"github.com/outbox-suite/outbox/internal/testing/proctest"
 )
 
 func TestMain(m *testing.M) {
+	proctest.Serve("shop", serveShop)
+	proctest.Serve("consumer", serveConsumer)
 	status := enginetest.Main(m, pgtest.Engine)
 	if err := citus.Close(); err != nil {
 		fmt.Fprintln(os.Stderr, "citus:", err)
