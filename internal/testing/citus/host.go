@@ -60,8 +60,7 @@ type local struct {
 }
 
 // janitor removes a cluster when its input ends, which also happens if the test's process dies.
-const janitor = `trap '' INT HUP TERM
-	set +e
+const janitor = `set +e
 	cat
 	for node in *[0-9]; do
 		[ -f $node/postmaster.pid ] || continue
@@ -74,7 +73,10 @@ func newLocal(tb testing.TB, bin string) *local {
 	tb.Helper()
 	l := &local{bin: bin, dir: os.TempDir()}
 	l.dir = strings.TrimSpace(run(tb, l, `mktemp -d "$1/citus.XXXXXX"`, l.dir))
-	l.janitor = l.command(context.Background(), shell(janitor, l.dir))
+	cmd := l.command(context.Background(), shell(janitor, l.dir))
+	// In a session of its own, it does not get the signals for the test.
+	l.janitor = exec.CommandContext(context.Background(), "setsid", cmd.Args...) //nolint:gosec // this package's script
+	l.janitor.Dir = l.dir
 	var err error
 	l.lifeline, err = l.janitor.StdinPipe()
 	must(tb, err)
