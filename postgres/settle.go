@@ -15,7 +15,7 @@ import (
 )
 
 // Settle takes one statement in the usual case, when the settlement holds only published ready rows and has no guard.
-// Otherwise it takes a transaction.
+// Otherwise it takes a transaction, as it does to archive on Citus.
 func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (_ bool, err error) {
 	defer func() { err = settleError(err) }()
 	v, err := s.variant(ctx, db)

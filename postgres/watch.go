@@ -30,7 +30,7 @@ SELECT set_config(name, value, $1::boolean) FROM (VALUES
     ('enable_sort', 'off'), ('enable_incremental_sort', 'off'), ('synchronous_commit', 'off')) AS s (name, value)
 WHERE current_setting(name, true) IS NOT NULL`
 
-const watchSessionSQL = `SELECT pg_backend_pid(), EXISTS (SELECT FROM pg_catalog.pg_extension WHERE extname = 'citus')`
+const watchSessionSQL = `SELECT pg_backend_pid(), ` + hasCitusSQL
 
 // watchOneSQL checks one outbox for work; see [sqlstore.PerOutbox].
 const watchOneSQL = `({i},
