@@ -14,7 +14,7 @@ import (
 //
 //   - An UPDATE, a DELETE and a RETURNING clause may call no volatile function.
 //   - An INSERT inside WITH must not read another part of that WITH. Citus would send those rows to every worker,
-//     and fail if any is down. This file splits the statements that do so.
+//     and fail if any is down. This file rewrites or splits the statements that do so.
 //   - A message is inserted by INSERT ... SELECT, which Citus commits in two phases. After INSERT ... VALUES, the worker
 //     would commit first. A crash of the coordinator could then set the sequence back, below a committed seq.
 //   - If such an INSERT reads a table and has a subquery, it must read through a materialized WITH. Otherwise Citus 13.2
@@ -28,6 +28,8 @@ var forCitus = strings.NewReplacer(
 	"purge_at > clock_timestamp()", "purge_at > statement_timestamp() + interval '1 minute'",
 	"clock_timestamp()", "statement_timestamp()",
 	asynchronousSQL, "",
+	beginCopySQL, "",
+	endCopySQL, "\nRETURNING key_hash",
 	serverSQL, "0", // there are no floors
 )
 
@@ -119,3 +121,13 @@ func (s *store) replayOnCitus(ctx context.Context, db dialect.DB, f *sqlstore.Wh
 	batch.messages = int(n)
 	return batch, err
 }
+
+const citusRenumberSQL = `
+-- Like renumber. Citus cannot alter an identity to allow the update.
+WITH moved AS (
+    DELETE FROM {ready}` + sinceResetSQL + `
+    RETURNING *
+)
+INSERT INTO {ready} (seq, ready_at, lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
+OVERRIDING SYSTEM VALUE
+SELECT seq + $2::bigint, ready_at, lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay FROM moved`

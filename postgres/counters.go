@@ -99,17 +99,30 @@ func (s *store) raise(ctx context.Context, tx *sql.Tx, c counter, renumber bool)
 	}
 	highest := r.highest()
 	if renumber {
-		generated := s.name("ALTER TABLE {ready} ALTER seq SET GENERATED ")
-		if err := run(ctx, tx, generated+"BY DEFAULT"); err != nil {
-			return err
-		}
-		if _, err := query1(ctx, tx, sqlstore.One(&highest), s.sql.renumber, r.last, highest); err != nil {
-			return err
-		}
-		if err := run(ctx, tx, generated+"ALWAYS"); err != nil {
+		highest, err = s.renumber(ctx, tx, r)
+		if err != nil {
 			return err
 		}
 	}
 	// setval comes last, because a rollback does not undo it.
 	return run(ctx, tx, setCounterSQL, r.sequence, highest)
+}
+
+// renumber runs renumberSQL, and returns a number that no message exceeds.
+func (s *store) renumber(ctx context.Context, tx *sql.Tx, r reading) (highest int64, err error) {
+	v, err := s.variant(ctx, tx)
+	if err != nil {
+		return 0, err
+	}
+	if v.citus {
+		return r.last + r.highest(), run(ctx, tx, statement(citusRenumberSQL, s.tables), r.last, r.highest())
+	}
+	generated := s.name("ALTER TABLE {ready} ALTER seq SET GENERATED ")
+	if err := run(ctx, tx, generated+"BY DEFAULT"); err != nil {
+		return 0, err
+	}
+	if _, err := query1(ctx, tx, sqlstore.One(&highest), s.sql.renumber, r.last, r.highest()); err != nil {
+		return 0, err
+	}
+	return highest, run(ctx, tx, generated+"ALWAYS")
 }

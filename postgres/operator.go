@@ -38,7 +38,11 @@ func (s *store) Requeue(ctx context.Context, db dialect.DB, filter dialect.Filte
 }
 
 func (s *store) Discard(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
-	return s.change(ctx, db, s.filters().Parked(filter), limit, s.sql.discardLanes, s.sql.discard)
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return 0, err
+	}
+	return s.change(ctx, db, s.filters().Parked(filter), limit, s.sql.discardLanes, v.sql.discard)
 }
 
 func (s *store) FindReady(ctx context.Context, db dialect.DB, filter dialect.Filter, lane int, after int64, limit int) ([]dialect.Ref, error) {
@@ -55,12 +59,16 @@ func (s *store) DiscardReady(ctx context.Context, db dialect.DB, lane int, rows 
 	for i := range rows {
 		ids[i] = uuidText(rows[i].ID)
 	}
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return 0, err
+	}
 	var n int
-	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		if err := run(ctx, tx, s.sql.lockLane, lane); err != nil {
 			return false, err
 		}
-		discarded, err := exec(ctx, tx, s.sql.discardReady, lane, sqlstore.Places(rows), ids)
+		discarded, err := exec(ctx, tx, v.sql.discardReady, lane, sqlstore.Places(rows), ids)
 		n = int(discarded)
 		return true, err
 	})

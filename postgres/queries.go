@@ -455,6 +455,14 @@ const (
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE`
 )
 
+// These two surround an INSERT that copies the rows in gone. The keys come from gone, because a user's trigger may skip a copy.
+const (
+	beginCopySQL = `, copied AS (`
+	endCopySQL   = `
+)
+SELECT key_hash FROM gone`
+)
+
 const publishParkedSQL = `
 -- By parked's primary key.
 DELETE FROM {parked}
@@ -467,11 +475,10 @@ WITH gone AS (
     DELETE FROM {parked}
     WHERE ` + namedParkedSQL + `
     RETURNING *
-)
-INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
-FROM gone ORDER BY seq, pos
-RETURNING key_hash`
+)` + beginCopySQL + `
+    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
+    FROM gone ORDER BY seq, pos` + endCopySQL
 
 const expireSQL = `
 -- By ready's index on id. It changes no parked row, so it returns no keys.
@@ -490,11 +497,10 @@ WITH gone AS (
     DELETE FROM {parked}
     WHERE ` + namedParkedSQL + `
     RETURNING *
-)
-INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', '` + dialect.ExpiredReason + `'
-FROM gone ORDER BY seq, pos
-RETURNING key_hash`
+)` + beginCopySQL + `
+    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', '` + dialect.ExpiredReason + `'
+    FROM gone ORDER BY seq, pos` + endCopySQL
 
 // failureSQL selects the nth failure. Failures are sorted by place, so a binary search finds that of a row. A join that was
 // planned for few rows would compare all pairs.
@@ -507,17 +513,16 @@ WITH gone AS (
     DELETE FROM {ready}
     WHERE ` + namedReadySQL + `
     RETURNING *
-)
-INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
-    attempts, reason, blocking, state, available_at)
-SELECT g.lane, g.seq, g.id, g.topic, g.key, g.key_hash, g.type, g.content_type, g.payload, g.headers, g.created_at, g.revision, g.replay,
-    f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
-    CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
-    CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
-FROM gone AS g, LATERAL (` + failureSQL + `
-        FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
-ORDER BY g.seq
-RETURNING key_hash`
+)` + beginCopySQL + `
+    INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
+        attempts, reason, blocking, state, available_at)
+    SELECT g.lane, g.seq, g.id, g.topic, g.key, g.key_hash, g.type, g.content_type, g.payload, g.headers, g.created_at, g.revision, g.replay,
+        f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
+        CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+        CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
+    FROM gone AS g, LATERAL (` + failureSQL + `
+            FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
+    ORDER BY g.seq` + endCopySQL
 
 const failParkedSQL = `
 -- By parked's primary key.
@@ -537,11 +542,10 @@ WITH gone AS (
     DELETE FROM {ready}
     WHERE ` + namedReadySQL + `
     RETURNING *
-)
-INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
-FROM gone ORDER BY seq
-RETURNING key_hash`
+)` + beginCopySQL + `
+    INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
+    FROM gone ORDER BY seq` + endCopySQL
 
 const promoteSQL = `
 -- Makes the first row of each key its head again. Two rows a key are looked
@@ -742,12 +746,11 @@ WITH gone AS (
         ORDER BY p.pos
         LIMIT $2::bigint))
     RETURNING *
-)
-INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
-    CASE WHEN state = 'scheduled' THEN '` + donereason.DueMark + `' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
-FROM gone ORDER BY seq, pos
-RETURNING key_hash`
+)` + beginCopySQL + `
+    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
+        CASE WHEN state = 'scheduled' THEN '` + donereason.DueMark + `' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
+    FROM gone ORDER BY seq, pos` + endCopySQL
 
 const findReadySQL = `
 -- Along ready's primary key, or its index on id. Locks nothing.
@@ -763,10 +766,10 @@ WITH gone AS (
     WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
     RETURNING *
-)
-INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
-FROM gone ORDER BY seq` + keepErrorCodeSQL
+)` + beginCopySQL + `
+    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
+    FROM gone ORDER BY seq` + endCopySQL
 
 // chosenToReplay selects the done rows d for a replay. $1 and $2 are the cursor, $3 is the
 // end of the window, and $5 is when the replay began.
@@ -1289,13 +1292,15 @@ const renumberSQL = `
 -- returns the new highest seq. Rows above the counter, $1, predate the reset. So may some
 -- below it, so only rows newer than all those above it move.
 WITH moved AS (
-    UPDATE {ready} SET seq = seq + $2::bigint
-    WHERE seq <= $1::bigint AND ready_at > greatest(
-        (SELECT max(ready_at) FROM {ready} WHERE seq > $1::bigint),
-        (SELECT max(created_at) FROM {parked} WHERE seq > $1::bigint))
+    UPDATE {ready} SET seq = seq + $2::bigint` + sinceResetSQL + `
     RETURNING seq
 )
 SELECT greatest(max(seq), $2::bigint) FROM moved`
+
+const sinceResetSQL = `
+    WHERE seq <= $1::bigint AND ready_at > greatest(
+        (SELECT max(ready_at) FROM {ready} WHERE seq > $1::bigint),
+        (SELECT max(created_at) FROM {parked} WHERE seq > $1::bigint))`
 
 const missingLanesSQL = `
 -- Counts the missing lane rows and those out of range.

@@ -63,3 +63,19 @@ func TestSurfaceGivesWay(t *testing.T) {
 func TestCancelAwaitsReschedule(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) { routinetest.CancelAwaitsReschedule(&f.Fixture) })
 }
+
+// A user's trigger may skip the rows of done, or route them to another table. Their keys must go on.
+func TestTriggerSkipsDoneRows(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		f.Exec("CREATE FUNCTION {thing}() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'")
+		f.Exec("CREATE TRIGGER skip BEFORE INSERT ON {done} FOR EACH ROW EXECUTE FUNCTION {thing}()")
+		key := storetest.Key(0)
+		f.Insert(storetest.Message("a", key), storetest.Message("b", key), storetest.Message("c", key))
+		lease := f.Claim(1, "me")
+		f.Settle(lease, dialect.Settlement{Hold: f.Refs("a", "b", "c")})
+		f.Settle(lease, dialect.Settlement{PublishedParked: f.ParkedRefs("a"), Archive: true})
+		f.Is("parked", f.Parked(), "[b:retry* c:held]")
+		f.Is("discarded", f.Discard(dialect.Filter{Topic: "b", States: []string{dialect.Retry}}, 1), 1)
+		f.Is("parked", f.Parked(), "[c:retry*]")
+	})
+}

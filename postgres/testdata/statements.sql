@@ -713,11 +713,12 @@ WITH gone AS (
     WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
+), copied AS (
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
+    FROM gone ORDER BY seq, pos
 )
-INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
-FROM gone ORDER BY seq, pos
-RETURNING key_hash
+SELECT key_hash FROM gone
 
 -- fail --
 WITH gone AS (
@@ -725,18 +726,19 @@ WITH gone AS (
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
-)
-INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
-    attempts, reason, blocking, state, available_at)
-SELECT g.lane, g.seq, g.id, g.topic, g.key, g.key_hash, g.type, g.content_type, g.payload, g.headers, g.created_at, g.revision, g.replay,
-    f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
-    CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
-    CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
-FROM gone AS g, LATERAL (SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
+), copied AS (
+    INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
+        attempts, reason, blocking, state, available_at)
+    SELECT g.lane, g.seq, g.id, g.topic, g.key, g.key_hash, g.type, g.content_type, g.payload, g.headers, g.created_at, g.revision, g.replay,
+        f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
+        CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+        CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
+    FROM gone AS g, LATERAL (SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
             ($7::bool[])[nth] AS blocking, ($8::text[])[nth] AS reason
-        FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
-ORDER BY g.seq
-RETURNING key_hash
+            FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
+    ORDER BY g.seq
+)
+SELECT key_hash FROM gone
 
 -- failParked --
 UPDATE "Odd ""x"""."order_parked" AS p
@@ -757,11 +759,12 @@ WITH gone AS (
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
+), copied AS (
+    INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
+    FROM gone ORDER BY seq
 )
-INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
-FROM gone ORDER BY seq
-RETURNING key_hash
+SELECT key_hash FROM gone
 
 -- promote --
 WITH first AS MATERIALIZED (
@@ -837,11 +840,12 @@ WITH gone AS (
     WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
     RETURNING *
+), copied AS (
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
+    FROM gone ORDER BY seq
 )
-INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
-FROM gone ORDER BY seq
-RETURNING 1
+SELECT key_hash FROM gone
 
 -- edit --
 UPDATE "Odd ""x"""."order_parked" SET headers = $1::text, payload = $2::bytea WHERE pos = $3::bigint
@@ -1283,11 +1287,12 @@ WITH gone AS (
     WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
     RETURNING *
+), copied AS (
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', 'its deadline passed'
+    FROM gone ORDER BY seq, pos
 )
-INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', 'its deadline passed'
-FROM gone ORDER BY seq, pos
-RETURNING key_hash
+SELECT key_hash FROM gone
 
 -- shelves --
 SELECT l.lane, l.epoch, l.owner <> '', l.lease_until <= statement_timestamp() OR l.owner IN ('', $1::text), s.available_at
@@ -1499,12 +1504,13 @@ WITH gone AS (
         ORDER BY p.pos
         LIMIT $2::bigint))
     RETURNING *
+), copied AS (
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
+        CASE WHEN state = 'scheduled' THEN '[outbox due] ' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
+    FROM gone ORDER BY seq, pos
 )
-INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
-    CASE WHEN state = 'scheduled' THEN '[outbox due] ' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
-FROM gone ORDER BY seq, pos
-RETURNING key_hash
+SELECT key_hash FROM gone
 
 -- findReady --
 SELECT r.seq, r.id FROM "Odd ""x"""."order" AS r

@@ -119,3 +119,21 @@ func TestPartitionedBeforeDistribution(t *testing.T) {
 	f.OK(err)
 	f.Is("purged", n, 1)
 }
+
+func TestCounterIsRepaired(t *testing.T) {
+	for name, change := range map[string]string{"managed": manageSQL, "distributed": distributeSQL} {
+		t.Run(name, func(t *testing.T) {
+			f := onCoordinator(t, citus.DSN(t))
+			f.Exec(change)
+			const set = "SELECT setval(pg_get_serial_sequence('{ready}', 'seq'), $1)"
+			f.Exec(set, 100)
+			f.Insert(storetest.Message("a", ""))
+			f.Exec(set, 1)
+			f.Insert(storetest.Message("b", ""), storetest.Message("c", ""))
+			f.Says(f.Inspect().Problems, "counter")
+			f.Migrate()
+			f.Insert(storetest.Message("d", ""))
+			f.Is("ready", f.ReadyTopics(), "[a b c d]")
+		})
+	}
+}
