@@ -60,12 +60,13 @@ func TestLateSecondPhaseIsNotOvertaken(t *testing.T) {
 
 // The coordinator holds the sequence, and a worker holds the rows.
 func TestSequenceSurvivesCrash(t *testing.T) {
-	r := newRig(t, citus.Start(t, 1))
-	box := r.newTenants(1)[0].box
-	for name, produce := range map[string]func(){
-		"library": func() { r.ok(enqueue(t.Context(), r.db, box, "t")) },
-		"routine": func() { r.exec("SELECT tenant_0.outbox_enqueue('t', 'k', 't', '{}')") },
+	for name, produce := range map[string]func(*rig, *outbox.Outbox){
+		"library": func(r *rig, box *outbox.Outbox) { r.ok(enqueue(t.Context(), r.db, box, "t")) },
+		"routine": func(r *rig, _ *outbox.Outbox) { r.exec("SELECT tenant_0.outbox_enqueue('t', 'k', 't', '{}')") },
 	} {
+		r := newRig(t, citus.Start(t, 1))
+		box := r.newTenants(1)[0].box
+		produce(r, box) // a first call may write the log for other reasons
 		// Only a commit that waits may write the log from here on.
 		r.exec("CHECKPOINT")
 		writer := r.number(r.db, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'")
@@ -75,7 +76,7 @@ func TestSequenceSurvivesCrash(t *testing.T) {
 		r.ok(err)
 		_, err = open.ExecContext(t.Context(), "SELECT nextval('tenant_0.outbox_seq_seq') FROM generate_series(1, 40)")
 		r.ok(err)
-		produce()
+		produce(r, box)
 		r.Coordinator.Kill(t)
 		r.Coordinator.Start(t)
 		r.db = r.open(r.Coordinator.DSN)
