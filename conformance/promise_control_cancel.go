@@ -133,6 +133,8 @@ var openCancel = Scenario{
 		t.startMany(2)
 		t.awaitAccepted("the messages that came due after one whose cancel is open", others...)
 		later := t.delayed("later", time.Millisecond)
+		// The new id sorts last, as default ids do. At SERIALIZABLE, any read of an id may lock the gap below it.
+		copy(later.ID[:], "\xff\xff\xff\xff")
 		t.awaitCall("a producer to schedule a message beside an open cancel", func() { t.enqueueAll(later) })
 		t.awaitAccepted("a message that was scheduled meanwhile", later)
 		stop.remove()
