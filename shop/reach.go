@@ -33,7 +33,7 @@ func (w *sweeper) probe(ctx context.Context, members []*Member) ([]*Member, erro
 			continue
 		}
 		if m.whyCutOff() != nil {
-			m.reconnect() //nolint:contextcheck // the link outlives the sweep
+			m.reconnect()
 		}
 		others = append(others, m)
 	}
