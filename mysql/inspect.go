@@ -166,8 +166,15 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, foun
 	if err != nil {
 		return err
 	}
+	// MariaDB leaves out a table that DDL has locked, and only warns.
+	var warnings int
+	if _, err := sqlstore.QueryRow(ctx, tx, []any{&warnings}, "SELECT @@warning_count"); err != nil {
+		return err
+	}
 	has := make(map[string]bool)
+	listed := make(map[string]bool)
 	for _, i := range list {
+		listed[strings.ToLower(i.table)] = true
 		has[strings.ToLower(i.name)] = true
 	}
 	for _, placeholder := range slices.Concat(sqlstore.TableNames...) {
@@ -177,6 +184,9 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, foun
 		}
 		if !isInnoDB(engine) {
 			found.Problemf("%s", s.wrongEngine(placeholder, engine))
+		}
+		if warnings > 0 && !listed[strings.ToLower(s.bare(placeholder))] {
+			continue
 		}
 		for _, name := range indexNames[placeholder] {
 			if !has[strings.ToLower(s.bare(name))] {

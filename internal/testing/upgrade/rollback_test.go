@@ -95,8 +95,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 		case step.Version < len(steps):
 			continue // Migrate applies it with the last one: run by hand, step 5 can fail a program that starts on MySQL
 		default:
-			_, err := current.Migrate(t.Context())
-			must(t, err)
+			must(t, l.migrate(current, e))
 		}
 		l.progress(&l.released, &l.current)
 
@@ -179,6 +178,8 @@ type load struct {
 	released, current work
 	// mended makes the consumer accept the messages of the key "stuck".
 	mended atomic.Bool
+	// starting is held while a released producer runs.
+	starting sync.Mutex
 
 	mu   sync.Mutex
 	next map[string]int // by key
@@ -257,6 +258,17 @@ func (l *load) produce(name string, by *work, enqueue func([]outbox.Message)) (s
 	}
 }
 
+// migrate runs today's migration. On MariaDB no released program starts meanwhile, because its check can
+// miss the indexes of a table under DDL; see docs/upgrading.md.
+func (l *load) migrate(current *outbox.Outbox, e engine) error {
+	if e.name == "mariadb" {
+		l.starting.Lock()
+		defer l.starting.Unlock()
+	}
+	_, err := current.Migrate(l.t.Context())
+	return err
+}
+
 // produceReleased starts a process for each round, so the released program checks the schema each time.
 func (l *load) produceReleased(p program) (stop func()) {
 	return l.produce("released", &l.released, func(round []outbox.Message) {
@@ -264,6 +276,8 @@ func (l *load) produceReleased(p program) (stop func()) {
 		for _, m := range round {
 			fmt.Fprintf(&lines, `{"topic":%q,"type":%q,"key":%q,"data":%s}`+"\n", m.Topic, m.Type, m.Key, m.Payload)
 		}
+		l.starting.Lock()
+		defer l.starting.Unlock()
 		p.run(l.t, lines.String(), "enqueue", "--tx-size", "4")
 	})
 }
