@@ -102,7 +102,7 @@ func (s floorless) Unwrap() dialect.Store { return s.Store }
 // Horizon implements [dialect.Sweeper].
 func (s floorless) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floors) (dialect.Horizon, error) {
 	if s.waste.noHorizon {
-		return dialect.Horizon{}, nil
+		return dialect.Horizon{Begun: 1, Running: 1}, nil // the zero value would declare floors off
 	}
 	return s.sweeper.Horizon(ctx, db, floors)
 }
