@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
@@ -106,6 +107,7 @@ var invariantUnderRaces = Scenario{
 	run: func(t *trial) {
 		const operators = 3
 		discarded, replayed := make(map[uuid.UUID]bool), make(map[uuid.UUID]int)
+		var beside []readyBeside
 		dice := t.dice("answers")
 		for range t.size(6, 3) {
 			bad := t.broker.when(anyMessage, func(c *call) error {
@@ -145,6 +147,7 @@ var invariantUnderRaces = Scenario{
 			for _, o := range team {
 				t.must(o.err, "an operator's command beside running relays")
 				maps.Copy(discarded, o.discarded)
+				beside = append(beside, o.beside...)
 				for id, n := range o.replayed {
 					replayed[id] += n
 				}
@@ -158,7 +161,7 @@ var invariantUnderRaces = Scenario{
 		t.startMany(2)
 		t.drainWithRequeues()
 		t.note("%d messages were discarded, %d replayed", len(discarded), len(replayed))
-		t.checkRaceHistory(discarded, replayed)
+		t.checkRaceHistory(discarded, replayed, beside)
 
 		// The discarded messages can still be replayed.
 		t.replay(outbox.Filter{States: []string{outbox.Discarded}})
@@ -183,6 +186,7 @@ type operator struct {
 	ids       []uuid.UUID
 	discarded map[uuid.UUID]bool
 	replayed  map[uuid.UUID]int
+	beside    []readyBeside
 	err       error
 }
 
@@ -216,10 +220,39 @@ func (o *operator) act() error {
 		}
 		return err
 	default:
-		n, err := t.operator.Replay(t.ctx, f, 0)
-		o.replayed[f.IDs[0]] += n
+		return o.replay(f.IDs[0])
+	}
+}
+
+// replay replays a message, and records which ones of its key were ready.
+func (o *operator) replay(id uuid.UUID) error {
+	ready, err := o.t.readyInKeyOf(id)
+	if err != nil {
 		return err
 	}
+	n, err := o.t.operator.Replay(o.t.ctx, withIDs(id), 0)
+	o.replayed[id] += n
+	for _, row := range ready {
+		o.beside = append(o.beside, readyBeside{ready: row.ID, replayed: id})
+	}
+	return err
+}
+
+// readyBeside names a message that was ready when another one of its key was replayed. If that replay undid a
+// discard, it may have parked the ready message during its publish, which repeats it; see docs/repairs.md.
+type readyBeside struct{ ready, replayed uuid.UUID }
+
+// readyInKeyOf returns the ready rows that have the key of a message.
+func (t *trial) readyInKeyOf(id uuid.UUID) ([]dialect.Ref, error) {
+	written := t.history().Written
+	i := slices.IndexFunc(written, func(m delivery.Message[uuid.UUID]) bool { return m.ID == id })
+	finder, ok := dialect.As[dialect.ReadyDiscarder](t.store())
+	if !ok || !written[i].Keyed {
+		return nil, nil
+	}
+	key := written[i].Key
+	lane := dialect.LaneOfKey(dialect.KeyHash(key), t.tables.Lanes)
+	return finder.FindReady(t.ctx, t.operator.DB(), dialect.Filter{Key: sql.Null[string]{V: key, Valid: true}}, lane, 0, len(written))
 }
 
 // checkHeldAreBlocked checks that every held message has an earlier one that blocks its key.
@@ -250,8 +283,13 @@ func (t *trial) checkHeldAreBlocked() {
 // checkRaceHistory checks what was published while operators worked. Only discarded messages
 // may be missing, only replays and lost answers may cause repeats, and all messages
 // that were neither discarded nor replayed must be in order.
-func (t *trial) checkRaceHistory(discarded map[uuid.UUID]bool, replayed map[uuid.UUID]int) {
+func (t *trial) checkRaceHistory(discarded map[uuid.UUID]bool, replayed map[uuid.UUID]int, beside []readyBeside) {
 	h := t.history()
+	for _, b := range beside {
+		if discarded[b.replayed] && b.ready != b.replayed {
+			h.MayRepeat[b.ready]++
+		}
+	}
 	firstAsReplay := make(map[uuid.UUID]bool)
 	for i, a := range slices.Backward(h.Arrived) {
 		firstAsReplay[a.ID] = a.Round > 0
