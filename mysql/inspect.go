@@ -30,7 +30,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 		if r.refusal != nil {
 			found.Problemf("%v", r.refusal)
 			found.Lanes = s.tables.Lanes // otherwise Check would call the tables missing, and advise a migration
-			return nil //nolint:nilerr // the refusal is a finding
+			return nil                   //nolint:nilerr // the refusal is a finding
 		}
 		if r.found() {
 			found.Warnf("%s", r.warning)
