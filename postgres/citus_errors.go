@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// lostWorkerText matches the errors by which Citus reports a lost connection without an SQLSTATE of class 08. It does not translate them.
+// lostWorkerText matches Citus's connection errors that lack an SQLSTATE of class 08. They are always in English.
 var lostWorkerText = regexp.MustCompile(`^(failure on connection marked as essential|failed to (COPY|complete COPY|prepare transaction) |could not connect to any active placements)`)
 
 // lostWorker reports whether a Citus coordinator has lost its connection to a worker.

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Host is the name by which the nodes of a started cluster know each other.
+// Host is the address of every node in a started cluster.
 const Host = "127.0.0.1"
 
 // A Node is one server. It keeps its address and data across restarts.

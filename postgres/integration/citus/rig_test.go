@@ -69,7 +69,7 @@ func (r *rig) number(db *sql.DB, query string, args ...any) (n int) {
 	return n
 }
 
-// recoverSoon shortens the minute for which a killed node can leave transactions prepared.
+// recoverSoon makes Citus recover prepared transactions sooner. By default, that takes up to a minute.
 func (r *rig) recoverSoon() {
 	r.Helper()
 	r.exec("ALTER SYSTEM SET citus.recover_2pc_interval = '1s'")
