@@ -2,12 +2,20 @@ package citus_test
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/citus"
 	"github.com/outbox-suite/outbox/relay"
@@ -34,8 +42,9 @@ func loseWorker(t *testing.T, fail, restore func(*citus.Node, testing.TB)) {
 	lost, busy, idle := on[victim], on[r.Workers[1]][:2], on[r.Workers[1]][2:]
 
 	// The lost tenants are enough to take all connections and all slots. The relays' calls do not time out.
+	tries := &tryCounter{worker: victim}
 	start := func() (*shop.Shop, func()) {
-		db := r.open(r.Coordinator.DSN)
+		db := r.openWith("", func(c *pgx.ConnConfig) { c.Tracer = tries })
 		db.SetMaxOpenConns(5)
 		cfg := shop.Config{Active: 4, Stats: true, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 		return r.runShop(cfg, allTenants(db, r.url, relay.Config{Owner: "shop", Lease: time.Hour, Grace: time.Second}))
@@ -58,7 +67,8 @@ func loseWorker(t *testing.T, fail, restore func(*citus.Node, testing.TB)) {
 	r.awaitFlow(r.broker.arrived, lost...)
 	fail(victim, t)
 	othersGoOn(s)
-	time.Sleep(15 * time.Second) // the shop tries the worker again
+	before := tries.Load()
+	await.True(t, "the shop to try the worker again", func() bool { return tries.Load() > before })
 	othersGoOn(s)
 	restore(victim, t)
 	r.awaitFlow(r.broker.arrived, lost...)
@@ -73,6 +83,58 @@ func loseWorker(t *testing.T, fail, restore func(*citus.Node, testing.TB)) {
 	r.awaitFlow(r.broker.arrived, lost...)
 	stopLoad()
 	r.awaitAll(r.broker.arrived, tenants...)
+}
+
+// A tryCounter counts a pool's attempts to reach a worker. They are the only queries that take its port.
+type tryCounter struct {
+	atomic.Int64
+	worker *citus.Node
+}
+
+func (c *tryCounter) TraceQueryStart(ctx context.Context, _ *pgx.Conn, query pgx.TraceQueryStartData) context.Context {
+	if slices.Contains(query.Args, any(strconv.Itoa(c.worker.Port))) {
+		c.Add(1)
+	}
+	return ctx
+}
+
+func (*tryCounter) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+// Citus gives some of its connection errors no SQLSTATE of class 08. A caller must still know that it may retry.
+func TestLostWorkerIsNoLastingError(t *testing.T) {
+	r := newRig(t, citus.Start(t, 1))
+	box := r.newTenants(1)[0].box
+	message := outbox.Message{Topic: "t", Type: "t"}
+	next := map[string]func(*sql.Tx) error{
+		"enqueue": func(tx *sql.Tx) error {
+			_, err := box.Enqueue(t.Context(), tx, message)
+			return err
+		},
+		"copy": func(tx *sql.Tx) error {
+			_, err := tx.ExecContext(t.Context(), "INSERT INTO tenant_0.account SELECT generate_series(1, 100000)::text")
+			return err
+		},
+		"commit": (*sql.Tx).Commit,
+	}
+	open := make(map[string]*sql.Tx)
+	for name := range next {
+		tx, err := r.db.BeginTx(t.Context(), nil)
+		r.ok(err)
+		_, err = box.Enqueue(t.Context(), tx, message)
+		r.ok(err)
+		open[name] = tx
+	}
+	r.Workers[0].Kill(t)
+	errs := map[string]error{"a new session": enqueue(t.Context(), r.open(r.Coordinator.DSN), box, "t")}
+	for name, call := range next {
+		errs[name] = call(open[name])
+	}
+	for name, err := range errs {
+		t.Logf("%s: %v", name, err)
+		if class := box.Dialect().Classify(err); class != dialect.Transient && class != dialect.OutcomeUnknown {
+			t.Errorf("%s: %v has the class %v, want one that allows a retry", name, err, class)
+		}
+	}
 }
 
 // awaitBlame waits until n outboxes name a worker as their fault, and the shop serves the rest.

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/testing/await"
@@ -52,6 +55,17 @@ func (r *rig) open(dsn string) *sql.DB {
 	r.Helper()
 	db, err := postgres.Open(dsn)
 	r.ok(err)
+	r.Cleanup(func() { db.Close() })
+	return db
+}
+
+// openWith returns a pool of the coordinator, with further options in its DSN and a changed configuration.
+func (r *rig) openWith(options string, change func(*pgx.ConnConfig)) *sql.DB {
+	r.Helper()
+	config, err := pgx.ParseConfig(r.Coordinator.DSN + options)
+	r.ok(err)
+	change(config)
+	db := stdlib.OpenDB(*config)
 	r.Cleanup(func() { db.Close() })
 	return db
 }

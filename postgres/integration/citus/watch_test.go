@@ -9,7 +9,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
@@ -79,15 +78,12 @@ func TestWatchAsksEachWorkerOnce(t *testing.T) {
 // spy returns a session with further options in its DSN. It calls sent for each statement about an outbox that goes to a worker.
 func (r *rig) spy(options string, sent func()) *sql.Conn {
 	r.Helper()
-	config, err := pgx.ParseConfig(r.Coordinator.DSN + "&citus.log_remote_commands=on" + options)
-	r.ok(err)
-	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
+	onNotice := func(_ *pgconn.PgConn, n *pgconn.Notice) {
 		if strings.HasPrefix(n.Message, "issuing") && strings.Contains(n.Message, ".outbox") {
 			sent()
 		}
 	}
-	db := stdlib.OpenDB(*config)
-	r.Cleanup(func() { db.Close() })
+	db := r.openWith("&citus.log_remote_commands=on"+options, func(c *pgx.ConnConfig) { c.OnNotice = onNotice })
 	session, err := db.Conn(r.Context())
 	r.ok(err)
 	r.Cleanup(func() { session.Close() })
