@@ -145,23 +145,13 @@ func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duratio
 	if err != nil {
 		return nil, err
 	}
-	text, rows := v.sql.settleRound, lanes
-	archiveApart := archive && v.citus
-	if archiveApart {
-		rows = nil
-	} else if archive {
-		text = v.sql.settleRoundArchive
-	}
-	args := append(leaseArgs(lanes, ttl), rowArgs(rows)...)
+	f := v.roundFence(lanes, ttl, archive)
 	guard := dialect.GuardOf(ctx)
-	if guard == nil && !archiveApart {
-		settled, err = byIndex(ctx, s.on(db), text, args...)
+	if guard == nil && f.isOneStatement() {
+		settled, err = byIndex(ctx, s.on(db), f.text, f.args...)
 	} else {
 		_, err = inTx(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
-			settled, err = fenceIn(ctx, tx, text, args)
-			if err == nil && archiveApart {
-				err = s.archiveOnCitus(ctx, tx, lanes, settled)
-			}
+			settled, err = s.fenceIn(ctx, tx, f)
 			if err != nil {
 				return false, err
 			}
@@ -172,6 +162,18 @@ func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duratio
 		return nil, settleError(err)
 	}
 	return settled, nil
+}
+
+// roundFence returns the fence of SettleRound.
+func (v *variant) roundFence(lanes []dialect.Delivered, ttl time.Duration, archive bool) fence {
+	args := func(rows []dialect.Delivered) []any { return append(leaseArgs(lanes, ttl), rowArgs(rows)...) }
+	switch {
+	case !archive:
+		return fence{text: v.sql.settleRound, args: args(lanes)}
+	case v.citus:
+		return fence{text: v.sql.settleRound, args: args(nil), apart: lanes}
+	}
+	return fence{text: v.sql.settleRoundArchive, args: args(lanes)}
 }
 
 // leaseArgs returns arrays of the lanes, owners and epochs, and then ttl.

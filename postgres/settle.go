@@ -24,21 +24,13 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 	}
 	guard := dialect.GuardOf(ctx)
 	others := len(t.PublishedParked) + len(t.Hold) + len(t.Failed) + len(t.FailedParked) + len(t.Expired) + len(t.ExpiredParked)
-	withFence := t
-	archiveApart := t.Archive && v.citus
-	if archiveApart {
-		withFence = dialect.Settlement{}
-	}
-	text, args := settleStatement(v.sql, lease, ttl, withFence)
-	if others == 0 && guard == nil && !archiveApart {
-		lanes, err := byIndex(ctx, s.on(db), text, args...)
+	f := v.laneFence(lease, ttl, t)
+	if others == 0 && guard == nil && f.isOneStatement() {
+		lanes, err := byIndex(ctx, s.on(db), f.text, f.args...)
 		return len(lanes) > 0 && err == nil, err
 	}
 	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		fenced, err := fenceIn(ctx, tx, text, args)
-		if err == nil && archiveApart {
-			err = s.archiveOnCitus(ctx, tx, []dialect.Delivered{{Lease: lease, Rows: t.Published}}, fenced)
-		}
+		fenced, err := s.fenceIn(ctx, tx, f)
 		if err != nil || len(fenced) == 0 {
 			return false, err
 		}
@@ -54,26 +46,45 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 	})
 }
 
-// fenceIn runs a statement that ends in settledSQL as the first of tx, and returns its lanes.
-func fenceIn(ctx context.Context, tx *sql.Tx, text string, args []any) ([]int, error) {
+// A fence renews leases, and settles the published ready rows of those that still hold.
+type fence struct {
+	text string // ends in settledSQL
+	args []any
+	// apart holds the rows that a second statement archives, because Citus cannot do that in the first.
+	apart []dialect.Delivered
+}
+
+func (f fence) isOneStatement() bool { return len(f.apart) == 0 }
+
+// fenceIn runs a fence at the start of tx, and returns the lanes that passed it.
+func (s *store) fenceIn(ctx context.Context, tx *sql.Tx, f fence) ([]int, error) {
 	if err := run(ctx, tx, noScanSQL); err != nil {
 		return nil, err
 	}
-	return query(ctx, tx, sqlstore.One[int], text, args...)
+	fenced, err := query(ctx, tx, sqlstore.One[int], f.text, f.args...)
+	if err != nil || f.isOneStatement() {
+		return fenced, err
+	}
+	return fenced, s.archiveOnCitus(ctx, tx, f.apart, fenced)
 }
 
-// settleStatement returns the statement that runs the fence and settles the published ready rows.
-func settleStatement(q *statements, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (text string, args []any) {
-	text = q.settle
-	if t.Archive {
-		text = q.settleArchive
+// laneFence returns the fence of Settle.
+func (v *variant) laneFence(lease dialect.Lease, ttl time.Duration, t dialect.Settlement) fence {
+	args := func(rows []dialect.Ref) []any {
+		named := refs(rows)
+		var least, greatest any // NULL if there are no rows
+		if place := named[0].([]int64); len(place) > 0 {
+			least, greatest = slices.Min(place), slices.Max(place)
+		}
+		return []any{lease.Lane, lease.Owner, lease.Epoch, sqlstore.Micros(ttl), named[0], named[1], least, greatest}
 	}
-	named := refs(t.Published)
-	var least, greatest any // NULL if there are no rows
-	if place := named[0].([]int64); len(place) > 0 {
-		least, greatest = slices.Min(place), slices.Max(place)
+	switch {
+	case !t.Archive:
+		return fence{text: v.sql.settle, args: args(t.Published)}
+	case v.citus:
+		return fence{text: v.sql.settle, args: args(nil), apart: []dialect.Delivered{{Lease: lease, Rows: t.Published}}}
 	}
-	return text, []any{lease.Lane, lease.Owner, lease.Epoch, sqlstore.Micros(ttl), named[0], named[1], least, greatest}
+	return fence{text: v.sql.settleArchive, args: args(t.Published)}
 }
 
 // settleParked changes the parked rows and then updates their keys' heads.
