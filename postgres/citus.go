@@ -57,7 +57,7 @@ func (s *store) archiveOnCitus(ctx context.Context, tx *sql.Tx, lanes []dialect.
 	if len(lanes) == 0 {
 		return nil
 	}
-	return run(ctx, tx, statement(citusArchiveSQL, s.tables), rowArgs(lanes)...)
+	return run(ctx, tx, s.sql.citusArchive, rowArgs(lanes)...)
 }
 
 const citusFenceSQL = `
@@ -89,20 +89,19 @@ FROM due WHERE (id = ANY ($2::text[]::uuid[])) IS NOT TRUE ORDER BY available_at
 
 // surfaceOnCitus does the work of surfaceSQL.
 func (s *store) surfaceOnCitus(ctx context.Context, tx *sql.Tx, lease dialect.Lease, limit int) (moved int, held bool, err error) {
-	x := func(text string) string { return statement(text, s.tables) }
-	held, err = query1(ctx, tx, []any{new(int)}, x(citusFenceSQL), lease.Lane, lease.Owner, lease.Epoch)
+	held, err = query1(ctx, tx, []any{new(int)}, s.sql.citusFence, lease.Lane, lease.Owner, lease.Epoch)
 	if !held {
 		return 0, false, err
 	}
-	due, err := query(ctx, tx, sqlstore.One[int64], x(citusLockDueSQL), lease.Lane, limit)
+	due, err := query(ctx, tx, sqlstore.One[int64], s.sql.citusLockDue, lease.Lane, limit)
 	if err != nil || len(due) == 0 {
 		return 0, true, err
 	}
-	copied, err := query(ctx, tx, sqlstore.One[string], x(citusCopyDueSQL), due)
+	copied, err := query(ctx, tx, sqlstore.One[string], s.sql.citusCopyDue, due)
 	if err != nil {
 		return 0, false, err
 	}
-	err = run(ctx, tx, x(citusDeleteDueSQL), due, copied, s.name("{ready}"), sqlstore.SurfacedTwice)
+	err = run(ctx, tx, s.sql.citusDeleteDue, due, copied, s.name("{ready}"), sqlstore.SurfacedTwice)
 	return len(copied), true, err
 }
 
@@ -116,8 +115,7 @@ func (s *store) replayOnCitus(ctx context.Context, db dialect.DB, f *sqlstore.Wh
 	if err != nil {
 		return batch, err
 	}
-	insert := sqlstore.Split(citusReplaySQL, func(text string) string { return statement(text, s.tables) })
-	n, err := exec(ctx, s.on(db), insert.Numbered(f, "$", 5), replayArgs(f, from, limit)...)
+	n, err := exec(ctx, s.on(db), s.sql.citusReplay.Numbered(f, "$", 5), replayArgs(f, from, limit)...)
 	batch.messages = int(n)
 	return batch, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Citus reports a commit as done even if its second phase fails. The worker then keeps a prepared transaction, whose
@@ -35,8 +36,9 @@ FROM (
 // secondPhaseWait is how long a read waits for a second phase before it fails with errSecondPhase.
 const secondPhaseWait = 2 * time.Second
 
-var errSecondPhase = errors.New("a commit to the outbox has not finished on its Citus worker, and later messages must not overtake it: " +
-	"wait for citus.recover_2pc_interval, or run SELECT recover_prepared_transactions() on the coordinator")
+const secondPhaseRemedy = "wait for citus.recover_2pc_interval, or run SELECT recover_prepared_transactions() on the coordinator"
+
+var errSecondPhase = errors.New("a commit to the outbox has not finished on its Citus worker, and later messages must not overtake it: " + secondPhaseRemedy)
 
 // inCommitOrder calls read for the ready rows of the lanes. On Citus, it leaves out those that could overtake a commit.
 func (s *store) inCommitOrder(ctx context.Context, db dialect.DB, lanes []int, read func(*statements) ([]dialect.Row, error)) ([]dialect.Row, error) {
@@ -79,6 +81,34 @@ func (s *store) awaitSecondPhases(ctx context.Context, db dialect.DB, lanes []in
 
 func (s *store) preparedWriters(ctx context.Context, db dialect.DB, lanes []int) (newest int64, ids []string, err error) {
 	var list string
-	_, err = query1(ctx, s.on(db), []any{&newest, &list}, statement(preparedWritersSQL, s.tables), laneArray(lanes))
+	_, err = query1(ctx, s.on(db), []any{&newest, &list}, s.sql.preparedWriters, laneArray(lanes))
 	return newest, strings.Fields(list), err
+}
+
+const shardsSQL = `
+SELECT pg_catalog.shard_name(logicalrelid, shardid) FROM pg_catalog.pg_dist_shard
+WHERE logicalrelid IN (SELECT to_regclass(name) FROM unnest($1::text[]) AS name)`
+
+const lateCommitsSQL = `
+-- Counts the prepared transactions of Citus that are older than $2, and hold a lock on one of the shards in $1.
+SELECT (
+    SELECT count(*) FROM pg_prepared_xact() AS x
+    WHERE starts_with(x.gid, 'citus_') AND x.prepared < statement_timestamp() - $2::bigint * interval '1 microsecond'
+      AND EXISTS (
+        SELECT FROM pg_lock_status() AS k WHERE k.pid IS NULL GROUP BY k.virtualtransaction
+        HAVING bool_or(k.transactionid = x.transaction)
+           AND bool_or(k.relation IN (SELECT to_regclass(name)::oid FROM unnest($1::text[]) AS name))))` + onTablesNodeSQL
+
+// lateCommits warns of second phases that take longer than a read waits. No count or list shows their messages.
+func (in *inspector) lateCommits(ctx context.Context, on querier) error {
+	shards, err := query(ctx, on, sqlstore.One[string], shardsSQL, in.store.names([]string{"{ready}", "{parked}", "{lane}"}))
+	if err != nil {
+		return err
+	}
+	var late int
+	_, err = query1(ctx, on, []any{&late}, in.store.sql.lateCommits, shards, sqlstore.Micros(secondPhaseWait))
+	if late > 0 {
+		in.Warnf("the outbox's Citus worker has unfinished commits (%d), so their messages are not counted and later ones may wait: %s", late, secondPhaseRemedy)
+	}
+	return err
 }

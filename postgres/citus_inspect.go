@@ -122,13 +122,12 @@ func (in *inspector) cluster(ctx context.Context, on querier) error {
 	if len(plain) == len(l.tables) {
 		return nil
 	}
-	if err := in.workerGuards(ctx, on); err != nil {
-		return err
+	for _, check := range []func(context.Context, querier) error{in.workerGuards, in.sequenceRights, in.clocks, in.lateCommits} {
+		if err := check(ctx, on); err != nil {
+			return err
+		}
 	}
-	if err := in.sequenceRights(ctx, on); err != nil {
-		return err
-	}
-	return in.clocks(ctx, on)
+	return nil
 }
 
 const deniedSequencesSQL = `
@@ -149,7 +148,7 @@ func (in *inspector) sequenceRights(ctx context.Context, on querier) error {
 // a write, and on the worker for a read.
 func (in *inspector) clocks(ctx context.Context, on querier) error {
 	here := in.store.sql.clock
-	there := here + statement(onTablesNodeSQL, in.store.tables)
+	there := here + in.store.sql.onTablesNode
 	var times [3]time.Time
 	for i, text := range []string{here, there, here} {
 		if _, err := query1(ctx, on, []any{sqlstore.Time(&times[i])}, text); err != nil {

@@ -2,6 +2,8 @@ package postgres
 
 import (
 	"fmt"
+	"iter"
+	"maps"
 	"reflect"
 	"strings"
 
@@ -13,28 +15,51 @@ import (
 // Rendered returns every statement of a store, for the golden files.
 func Rendered(s dialect.Store) string {
 	store, l := s.(*store), peek.List(s)
-	all := peek.EveryCondition(1)
-	parked, done := store.filters().Parked(all), store.filters().Done(all)
-	v, plain := reflect.ValueOf(store.sql), reflect.ValueOf(render(dialect.Tables{Prefix: "outbox", Lanes: 1}, unchanged))
-	for i := range v.NumField() {
-		name := v.Type().Field(i).Name
-		if v.Field(i).Kind() == reflect.String {
-			l.Add(name, v.Field(i).String())
-			continue
-		}
-		q := sqlstore.Filtered{Head: v.Field(i).Field(0).String(), Tail: v.Field(i).Field(1).String()}
-		text := plain.Field(i).Field(0).String() + plain.Field(i).Field(1).String()
-		own := 0
-		for strings.Contains(text, fmt.Sprint("$", own+1)) {
-			own++
-		}
-		if name == "replay" || name == "replayable" {
-			l.Add(name, q.Numbered(done, "$", own))
-		} else {
-			l.Add(name, q.Numbered(parked, "$", own))
+	for name, text := range store.texts(store.sql) {
+		l.Add(name, text)
+	}
+	return l.String()
+}
+
+// RenderedForCitus returns the statements that forCitus changes.
+func RenderedForCitus(s dialect.Store) string {
+	store, l := s.(*store), new(peek.Listing)
+	plain := maps.Collect(store.texts(store.sql))
+	for name, text := range store.texts(render(store.tables, forCitus)) {
+		if text != plain[name] {
+			l.Add(name, text)
 		}
 	}
 	return l.String()
+}
+
+// texts yields the statements by name. Those with a filter get every condition.
+func (s *store) texts(q statements) iter.Seq2[string, string] {
+	all := peek.EveryCondition(1)
+	v, plain := reflect.ValueOf(q), reflect.ValueOf(render(dialect.Tables{Prefix: "outbox", Lanes: 1}, unchanged))
+	text := func(i int, name string) string {
+		if v.Field(i).Kind() == reflect.String {
+			return v.Field(i).String()
+		}
+		filtered := sqlstore.Filtered{Head: v.Field(i).Field(0).String(), Tail: v.Field(i).Field(1).String()}
+		whole := plain.Field(i).Field(0).String() + plain.Field(i).Field(1).String()
+		own := 0
+		for strings.Contains(whole, fmt.Sprint("$", own+1)) {
+			own++
+		}
+		if name == "replay" || name == "replayable" || name == "citusReplay" {
+			return filtered.Numbered(s.filters().Done(all), "$", own)
+		}
+		return filtered.Numbered(s.filters().Parked(all), "$", own)
+	}
+	return func(yield func(string, string) bool) {
+		for i := range v.NumField() {
+			name := v.Type().Field(i).Name
+			if !yield(name, text(i, name)) {
+				return
+			}
+		}
+	}
 }
 
 // Channel returns the channel on which relays of the tables listen.

@@ -12,6 +12,7 @@ import (
 func TestStatements(t *testing.T) {
 	store := storetest.Bound(t, postgres.New(), dialect.Tables{Schema: `Odd "x"`, Prefix: "order", Lanes: storetest.GoldenLanes})
 	storetest.Golden(t, "statements.sql", postgres.Rendered(store))
+	storetest.Golden(t, "citus.sql", postgres.RenderedForCitus(store))
 }
 
 // TestBindRefuses tries names that the server would alter or reject.

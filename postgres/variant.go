@@ -70,5 +70,5 @@ func (s *store) set(ctx context.Context, tx *sql.Tx, settings string) error {
 	if err != nil || !v.citus {
 		return err
 	}
-	return run(ctx, tx, settings+statement(onTablesNodeSQL, s.tables))
+	return run(ctx, tx, settings+s.sql.onTablesNode)
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/citus"
 )
 
@@ -55,6 +57,28 @@ func TestLateSecondPhaseIsNotOvertaken(t *testing.T) {
 		if rows, err := read(box.Store()); len(rows) != 2 || rows[0].Topic != "first" {
 			t.Errorf("%s after the recovery: %v, %v; want both messages", name, rows, err)
 		}
+	}
+}
+
+// The late message is the outbox's only one, so no relay would notice it.
+func TestLateSecondPhaseIsReported(t *testing.T) {
+	r := newRig(t, citus.Start(t, 1))
+	r.allowLateCommits()
+	tenants := r.newTenants(2)
+	box, neighbor := tenants[0].box, tenants[1].box
+	warnings := func(box *outbox.Outbox) string {
+		report, err := box.Store().Inspect(t.Context(), r.db)
+		r.ok(err)
+		return strings.Join(report.Warnings, "\n")
+	}
+	r.commitLate(r.open(r.Workers[0].DSN), func(ctx context.Context, db *sql.DB) error { return enqueue(ctx, db, box, "late") })
+	await.True(t, "a warning", func() bool { return strings.Contains(warnings(box), "unfinished commits (1)") })
+	if got := warnings(neighbor); strings.Contains(got, "unfinished") {
+		t.Errorf("another tenant of the worker has the warning %q", got)
+	}
+	r.exec("SELECT recover_prepared_transactions()")
+	if got := warnings(box); strings.Contains(got, "unfinished") {
+		t.Errorf("the warning %q stays after the recovery", got)
 	}
 }
 

@@ -1,0 +1,445 @@
+-- poll --
+SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
+          AND p.available_at <= statement_timestamp()
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL
+    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
+          AND p.available_at <= statement_timestamp()
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL), l.owner <> ''
+FROM "Odd ""x"""."order_lane" AS l
+WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
+  AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
+            CASE WHEN $4::bigint IN (0, 0) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+        ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
+    OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
+          AND p.available_at <= statement_timestamp()
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL
+    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
+          AND p.available_at <= statement_timestamp()
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL))
+ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'epoch' END, l.lane
+LIMIT (SELECT $2::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
+
+-- lastSeq --
+SELECT coalesce((
+    SELECT pg_sequence_last_value(seqrelid) FROM pg_catalog.pg_sequence
+    WHERE seqrelid = (SELECT pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass) AND seqcache = 1), 0), 0
+
+-- horizon --
+SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, 0, o.seq
+FROM (SELECT txid_snapshot_xmin(txid_current_snapshot()) AS xmin, txid_snapshot_xmax(txid_current_snapshot()) AS xmax) AS s,
+    (SELECT coalesce(min((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
+            CASE WHEN $2::bigint IN (0, 0) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
+        ORDER BY r.lane, r.seq LIMIT 1)), 0) AS seq
+     FROM "Odd ""x"""."order_lane" AS l) AS o
+WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)
+
+-- oldestWriter --
+WITH locks AS MATERIALIZED (
+    SELECT virtualtransaction, transactionid, database, relation, mode FROM pg_catalog.pg_locks
+    WHERE granted AND mode IN ('ExclusiveLock', 'RowExclusiveLock')
+)
+SELECT (
+    SELECT transactionid::text::bigint FROM locks
+    WHERE transactionid IS NOT NULL AND virtualtransaction = ANY (ARRAY(
+        SELECT virtualtransaction FROM locks
+        WHERE relation = (SELECT pg_typeof(NULL::"Odd ""x"""."order")::text::regclass)
+          AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())))
+    ORDER BY age(locks.transactionid) DESC LIMIT 1), 0
+
+-- claim --
+UPDATE "Odd ""x"""."order_lane"
+SET owner = $2::text, epoch = epoch + 1, served_at = statement_timestamp(),
+    lease_until = statement_timestamp() + $3::bigint * interval '1 microsecond'
+WHERE lane = (
+    SELECT lane FROM "Odd ""x"""."order_lane"
+    WHERE lane = $1::int AND (lease_until <= statement_timestamp() OR owner = $2::text OR owner = '')
+    FOR UPDATE SKIP LOCKED)
+RETURNING epoch
+
+-- extend --
+UPDATE "Odd ""x"""."order_lane"
+SET lease_until = statement_timestamp() + $4::bigint * interval '1 microsecond'
+WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+
+-- release --
+UPDATE "Odd ""x"""."order_lane"
+SET owner = '', lease_until = 'epoch'
+WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+
+-- schedule --
+INSERT INTO "Odd ""x"""."order_parked" (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay, state, available_at)
+SELECT m.lane, m.id::uuid, m.topic, m.key, m.key_hash, m.type, m.content_type, m.payload, m.headers, m.revision, m.replay,
+    'scheduled', statement_timestamp() + m.delay * interval '1 microsecond'
+FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::bigint[], $11::int[], $12::bigint[])
+    WITH ORDINALITY AS m(lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay, delay, place)
+ORDER BY m.place
+RETURNING 1
+
+-- ready --
+SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, nullif(replay, 0),
+    (date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint, nullif(blocked, false)
+FROM (
+    SELECT *, sum(size) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) - size AS before
+    FROM (
+        SELECT seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, ready_at, blocked,
+            CASE WHEN NOT blocked THEN payload END AS payload,
+            octet_length(headers) + CASE WHEN blocked THEN 0 ELSE coalesce(octet_length(payload), 0) END AS size
+        FROM (
+            SELECT m.*, CASE WHEN (
+        SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = $1::int AND p.blocking
+        ORDER BY p.lane, p.key_hash, p.seq LIMIT 1) IS NULL
+    THEN false
+    ELSE (
+        SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+        WHERE p.lane = m.lane AND p.key_hash = m.key_hash AND p.blocking
+        ORDER BY p.seq LIMIT 1) IS NOT NULL
+    END AS blocked
+            FROM (SELECT * FROM (
+        SELECT r.* FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
+        WHERE r.lane = (SELECT $1::int)
+          AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, 0) THEN $2::bigint ELSE 0 END)
+        ORDER BY r.seq LIMIT 200000) AS m
+    ORDER BY m.seq LIMIT (SELECT $7::bigint)) AS m
+            WHERE (m.key_hash IN (SELECT unnest($6::bigint[]))) IS NOT TRUE
+            ORDER BY m.seq
+            LIMIT (SELECT $3::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
+        ) AS chosen
+    ) AS sized
+) AS summed
+WHERE before < $4::bigint
+ORDER BY seq
+
+-- readySmall --
+SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
+    CASE WHEN small AND NOT blocked THEN payload END, CASE WHEN small THEN headers ELSE '' END, created_at, revision, nullif(replay, 0),
+    (date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint, nullif(blocked, false)
+FROM (
+    SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small,
+        CASE WHEN (
+        SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = $1::int AND p.blocking
+        ORDER BY p.lane, p.key_hash, p.seq LIMIT 1) IS NULL
+    THEN false
+    ELSE (
+        SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+        WHERE p.lane = m.lane AND p.key_hash = m.key_hash AND p.blocking
+        ORDER BY p.seq LIMIT 1) IS NOT NULL
+    END AS blocked
+    FROM (
+        SELECT r.* FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
+        WHERE r.lane = (SELECT $1::int)
+          AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, 0) THEN $2::bigint ELSE 0 END)
+        ORDER BY r.seq LIMIT 200000) AS m
+    ORDER BY m.seq
+    LIMIT (SELECT $3::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
+) AS b
+ORDER BY b.seq
+
+-- settle --
+WITH fence AS (
+    UPDATE "Odd ""x"""."order_lane"
+    SET lease_until = statement_timestamp() + $4::bigint * interval '1 microsecond', served_at = statement_timestamp()
+    WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+    RETURNING lane
+), gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE lane = $1::int AND EXISTS (SELECT FROM fence)
+      AND seq BETWEEN (SELECT $7::bigint) AND (SELECT $8::bigint)
+      AND ((seq, id) IN (SELECT unnest($5::bigint[]), unnest($6::uuid[]))) IS TRUE
+)
+SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL
+
+-- settleArchive --
+WITH fence AS (
+    UPDATE "Odd ""x"""."order_lane"
+    SET lease_until = statement_timestamp() + $4::bigint * interval '1 microsecond', served_at = statement_timestamp()
+    WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+    RETURNING lane
+), gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE lane = $1::int AND EXISTS (SELECT FROM fence)
+      AND seq BETWEEN (SELECT $7::bigint) AND (SELECT $8::bigint)
+      AND ((seq, id) IN (SELECT unnest($5::bigint[]), unnest($6::uuid[]))) IS TRUE
+    RETURNING *
+), kept AS (
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
+    FROM gone ORDER BY seq
+)
+SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL
+
+-- readRound --
+SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
+    CASE WHEN small THEN payload END, CASE WHEN small THEN headers ELSE '' END,
+    created_at, revision, nullif(replay, 0), (date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint,
+    (SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+     WHERE p.lane = b.lane AND p.key_hash = b.key_hash AND p.blocking
+     ORDER BY p.seq LIMIT 1),
+    b.lane
+FROM (SELECT unnest(CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $1::int[] END) AS lane, $6::bigint AS most) AS l
+CROSS JOIN LATERAL (
+    SELECT * FROM (
+        SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
+        FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
+        WHERE m.lane = l.lane
+          AND m.seq > CASE WHEN $3::bigint IN (0, 0) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
+          AND (m.id = ANY (($5::uuid[])[width_bucket(m.seq - 1, $4::bigint[]) + 1 : width_bucket(m.seq, $4::bigint[])])) IS NOT TRUE
+        ORDER BY m.seq LIMIT l.most
+    ) AS r
+    LIMIT 250
+) AS b
+
+-- settleRound --
+WITH fence AS (
+    UPDATE "Odd ""x"""."order_lane"
+    SET lease_until = statement_timestamp() + $4::bigint * interval '1 microsecond', served_at = statement_timestamp()
+    WHERE lane = ANY (ARRAY(
+        SELECT l.lane FROM "Odd ""x"""."order_lane" AS l
+        WHERE l.lane = ANY ((SELECT $1::int[])::int[])
+          AND l.owner = ($2::text[])[array_position($1::int[], l.lane)]
+          AND l.epoch = ($3::bigint[])[array_position($1::int[], l.lane)]
+        FOR UPDATE SKIP LOCKED))
+    RETURNING lane
+), gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE id = ANY ((SELECT $7::uuid[])::uuid[])
+      AND (lane = ANY (ARRAY(SELECT lane FROM fence))) IS TRUE
+      AND ((lane, seq, id) IN (SELECT unnest((SELECT $5::int[])), unnest((SELECT $6::bigint[])), unnest((SELECT $7::uuid[])))) IS TRUE
+)
+SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL
+
+-- settleRoundArchive --
+WITH fence AS (
+    UPDATE "Odd ""x"""."order_lane"
+    SET lease_until = statement_timestamp() + $4::bigint * interval '1 microsecond', served_at = statement_timestamp()
+    WHERE lane = ANY (ARRAY(
+        SELECT l.lane FROM "Odd ""x"""."order_lane" AS l
+        WHERE l.lane = ANY ((SELECT $1::int[])::int[])
+          AND l.owner = ($2::text[])[array_position($1::int[], l.lane)]
+          AND l.epoch = ($3::bigint[])[array_position($1::int[], l.lane)]
+        FOR UPDATE SKIP LOCKED))
+    RETURNING lane
+), gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE id = ANY ((SELECT $7::uuid[])::uuid[])
+      AND (lane = ANY (ARRAY(SELECT lane FROM fence))) IS TRUE
+      AND ((lane, seq, id) IN (SELECT unnest((SELECT $5::int[])), unnest((SELECT $6::bigint[])), unnest((SELECT $7::uuid[])))) IS TRUE
+    RETURNING *
+), kept AS (
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
+    FROM gone ORDER BY seq
+)
+SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL
+
+-- publishParkedArchive --
+WITH gone AS (
+    DELETE FROM "Odd ""x"""."order_parked"
+    WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
+      AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    RETURNING *
+)
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
+    FROM gone ORDER BY seq, pos
+RETURNING key_hash
+
+-- fail --
+WITH gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
+      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    RETURNING *
+)
+    INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
+        attempts, reason, blocking, state, available_at)
+    SELECT g.lane, g.seq, g.id, g.topic, g.key, g.key_hash, g.type, g.content_type, g.payload, g.headers, g.created_at, g.revision, g.replay,
+        f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
+        CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+        CASE WHEN NOT f.dead THEN statement_timestamp() + f.delay * interval '1 microsecond' END
+    FROM gone AS g, LATERAL (SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
+            ($7::bool[])[nth] AS blocking, ($8::text[])[nth] AS reason
+            FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
+    ORDER BY g.seq
+RETURNING key_hash
+
+-- failParked --
+UPDATE "Odd ""x"""."order_parked" AS p
+SET parked_at = statement_timestamp(), (attempts, reason, blocking, state, available_at) = (
+    SELECT f.attempts, f.reason, f.blocking AND p.key_hash IS NOT NULL,
+        CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+        CASE WHEN NOT f.dead THEN statement_timestamp() + f.delay * interval '1 microsecond' END
+    FROM (SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
+            ($7::bool[])[nth] AS blocking, ($8::text[])[nth] AS reason
+        FROM array_position($3::uuid[], p.id, width_bucket(p.pos - 1, $2::bigint[]) + 1) AS nth) AS f)
+WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
+      AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+RETURNING p.key_hash
+
+-- hold --
+WITH gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
+      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    RETURNING *
+)
+    INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
+    FROM gone ORDER BY seq
+RETURNING key_hash
+
+-- promote --
+WITH first AS MATERIALIZED (
+    SELECT k.key_hash, b.seq AS blocking_seq, h.pos AS held_pos, h.seq AS held_seq
+    FROM unnest($2::bigint[]) AS k(key_hash)
+    LEFT JOIN LATERAL (
+        SELECT p.pos, p.seq FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+        WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.state = 'held'
+        ORDER BY p.seq LIMIT 1) AS h ON true
+    LEFT JOIN LATERAL (
+        SELECT p.seq FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+        WHERE p.lane = $1::int AND p.key_hash = k.key_hash AND p.blocking AND ($3::bool OR h.pos IS NOT NULL)
+        ORDER BY p.seq LIMIT 1) AS b ON true
+), promoted AS (
+    UPDATE "Odd ""x"""."order_parked" AS p
+    SET state = 'retry', blocking = true, available_at = statement_timestamp()
+    WHERE p.pos = ANY (ARRAY(SELECT f.held_pos FROM first AS f WHERE f.blocking_seq IS NULL OR f.held_seq < f.blocking_seq))
+)
+UPDATE "Odd ""x"""."order_parked" AS p
+SET state = 'held', blocking = false, available_at = NULL
+WHERE p.pos = ANY (ARRAY(
+    SELECT b.pos FROM first AS f, LATERAL (
+        SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+        WHERE p.lane = $1::int AND p.key_hash = f.key_hash AND p.blocking AND (p.state = 'retry') IS TRUE
+          AND p.seq > least(f.blocking_seq, f.held_seq)
+        ORDER BY p.seq) AS b
+    WHERE f.blocking_seq IS NOT NULL))
+
+-- clock --
+SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint
+
+-- discardReady --
+WITH gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
+      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
+    RETURNING *
+)
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
+    FROM gone ORDER BY seq
+RETURNING key_hash
+
+-- claimPurge --
+UPDATE "Odd ""x"""."order_meta" SET purge_at = statement_timestamp()
+WHERE purge_at <= statement_timestamp() - $1::bigint * interval '1 microsecond' OR purge_at > statement_timestamp() + interval '1 minute'
+
+-- announce --
+INSERT INTO "Odd ""x"""."order_relay" (owner, seen_at, expires_at)
+VALUES ($1::text, statement_timestamp(), statement_timestamp() + $2::bigint * interval '1 microsecond')
+ON CONFLICT (owner) DO UPDATE SET seen_at = excluded.seen_at, expires_at = excluded.expires_at
+
+-- relays --
+SELECT owner, (extract(epoch FROM statement_timestamp() - seen_at) * 1000000)::bigint
+FROM "Odd ""x"""."order_relay" WHERE expires_at > statement_timestamp()
+
+-- report --
+INSERT INTO "Odd ""x"""."order_receiver" (owner, report, seen_at) VALUES ($1::text, $2::text, statement_timestamp())
+ON CONFLICT (owner) DO UPDATE SET report = excluded.report, seen_at = excluded.seen_at
+
+-- reports --
+SELECT owner, report, greatest(0, extract(epoch FROM statement_timestamp() - seen_at) * 1000000)::bigint FROM "Odd ""x"""."order_receiver"
+
+-- pollStamped --
+(
+SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
+          AND p.available_at <= statement_timestamp()
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL
+    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
+          AND p.available_at <= statement_timestamp()
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL), l.owner <> ''
+FROM "Odd ""x"""."order_lane" AS l
+WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
+  AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
+            CASE WHEN $4::bigint IN (0, 0) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+        ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
+    OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
+          AND p.available_at <= statement_timestamp()
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL
+    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
+          AND p.available_at <= statement_timestamp()
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL))
+ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'epoch' END, l.lane
+LIMIT (SELECT $2::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)))
+UNION ALL
+SELECT -1, coalesce(sum(number), 0)::bigint, false, false FROM "Odd ""x"""."order_control" WHERE kind = 'rule'
+
+-- expireParked --
+WITH gone AS (
+    DELETE FROM "Odd ""x"""."order_parked"
+    WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
+      AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    RETURNING *
+)
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', 'its deadline passed'
+    FROM gone ORDER BY seq, pos
+RETURNING key_hash
+
+-- unshelve --
+WITH fence AS MATERIALIZED (
+    SELECT lane FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+), moved AS (
+    UPDATE "Odd ""x"""."order_parked" SET available_at = statement_timestamp()
+    WHERE pos = ANY (ARRAY(
+        SELECT p.pos FROM "Odd ""x"""."order_parked" AS p
+        WHERE p.lane = $1::int AND p.state = 'retry'
+          AND p.available_at >= to_timestamp($5::bigint) AND p.available_at < to_timestamp($6::bigint)
+        ORDER BY p.available_at LIMIT $4::bigint))
+      AND EXISTS (SELECT FROM fence)
+    RETURNING pos
+)
+SELECT (SELECT count(*) FROM moved), EXISTS (SELECT FROM fence)
+
+-- requeue --
+UPDATE "Odd ""x"""."order_parked" AS p
+SET state = CASE WHEN p.state <> 'dead' THEN p.state WHEN p.key_hash IS NULL THEN 'retry' ELSE 'held' END,
+    available_at = CASE WHEN p.state <> 'dead' OR p.key_hash IS NULL THEN (SELECT statement_timestamp()) END,
+    blocking = p.blocking AND p.state <> 'dead',
+    attempts = CASE WHEN p.state <> 'dead' THEN p.attempts ELSE 0 END
+WHERE p.pos = ANY (ARRAY(
+    SELECT p.pos FROM "Odd ""x"""."order_parked" AS p
+    WHERE p.lane = $1::int AND (p.state = 'dead' OR p.available_at > statement_timestamp())
+      AND p.id = ANY ($3::text[]::uuid[])
+      AND p.lane = $4::int
+      AND p.key_hash = $5::bigint
+      AND p.key = $6::text
+      AND p.topic = $7::text
+      AND p.type = $8::text
+      AND p.state = ANY ($9::text[])
+    ORDER BY p.seq, p.pos
+    LIMIT $2::bigint))
+RETURNING p.key_hash
+
+-- discard --
+WITH gone AS (
+    DELETE FROM "Odd ""x"""."order_parked"
+    WHERE pos = ANY (ARRAY(
+        SELECT p.pos FROM "Odd ""x"""."order_parked" AS p
+        WHERE p.lane = $1::int
+      AND p.id = ANY ($3::text[]::uuid[])
+      AND p.lane = $4::int
+      AND p.key_hash = $5::bigint
+      AND p.key = $6::text
+      AND p.topic = $7::text
+      AND p.type = $8::text
+      AND p.state = ANY ($9::text[])
+        ORDER BY p.pos
+        LIMIT $2::bigint))
+    RETURNING *
+)
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
+        CASE WHEN state = 'scheduled' THEN '[outbox due] ' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
+    FROM gone ORDER BY seq, pos
+RETURNING key_hash
+
