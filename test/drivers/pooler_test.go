@@ -3,119 +3,26 @@ package drivers_test
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
-	"os"
-	"os/exec"
-	"os/user"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/harness/child"
-	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
-	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/pgbouncer"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
-	"github.com/outbox-suite/outbox/internal/testing/proctest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 )
-
-// pooled starts PgBouncer in transaction mode and returns a DSN through it. It has two server
-// sessions, so a client's statements move between them.
-func pooled(t *testing.T, dsn string) string {
-	t.Helper()
-	binary := "/usr/sbin/pgbouncer" // not in every user's PATH
-	if _, err := os.Stat(binary); err != nil {
-		binary = long.Program(t, "pgbouncer")
-	}
-	u, listen := dsns.Parse(dsn), freeport.For(t)
-
-	dir, err := os.MkdirTemp("", "pgbouncer") //nolint:usetesting // t.TempDir is closed to other users
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	password, _ := u.User.Password()
-	host, port, err := net.SplitHostPort(u.Host)
-	if err != nil {
-		host, port = u.Host, "5432"
-	}
-	ini := fmt.Sprintf(`
-[databases]
-* = host=%s port=%s user=%s password=%s
-[pgbouncer]
-listen_addr = 127.0.0.1
-listen_port = %d
-unix_socket_dir =
-auth_type = any
-pool_mode = transaction
-default_pool_size = 2
-max_client_conn = 100
-ignore_startup_parameters = extra_float_digits
-`, host, port, u.User.Username(), password, listen)
-	config := filepath.Join(dir, "pgbouncer.ini")
-	if err := os.WriteFile(config, []byte(ini), 0o600); err != nil {
-		t.Fatal(err)
-	}
-
-	cmd := exec.CommandContext(t.Context(), binary, "-q", config)
-	if os.Getuid() == 0 { // pgbouncer refuses to run as root
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: nobody(t, dir, config)}
-	}
-	p, err := child.Start("PgBouncer", cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(p.Kill)
-	err = proctest.Await(t.Context(), p, func(ctx context.Context) error {
-		c, err := new(net.Dialer).DialContext(ctx, "tcp", freeport.Address(listen))
-		if err != nil {
-			return err
-		}
-		return c.Close()
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	u.Host = freeport.Address(listen)
-	return dsns.With(u.String(), "sslmode", "disable")
-}
-
-// nobody gives the files to an unprivileged user and returns its ids.
-func nobody(t *testing.T, files ...string) *syscall.Credential {
-	t.Helper()
-	for _, name := range []string{"postgres", "nobody"} {
-		u, err := user.Lookup(name)
-		if err != nil {
-			continue
-		}
-		uid, _ := strconv.Atoi(u.Uid)
-		gid, _ := strconv.Atoi(u.Gid)
-		for _, file := range files {
-			if err := os.Chown(file, uid, gid); err != nil {
-				t.Fatal(err)
-			}
-		}
-		return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
-	}
-	t.Skip("not run behind a pooler: there is no user to run pgbouncer as")
-	return nil
-}
 
 // TestPooler runs everything through PgBouncer from several connections, in the modes that do
 // not cache prepared statements.
 func TestPooler(t *testing.T) {
 	onEach(t, func(t *testing.T, f *storetest.Fixture) {
-		dsn := pooled(t, f.DSN)
+		dsn := pgbouncer.Start(t, f.DSN)
 		for mode, dsn := range map[string]string{
 			"exec":           dsns.With(dsn, "default_query_exec_mode", "exec"),
 			"cache_describe": dsns.With(dsn, "default_query_exec_mode", "cache_describe"),
@@ -175,7 +82,7 @@ func again(m dialect.Message) dialect.Message {
 // TestPoolerHint checks that the error names the remedy when a pooler mixes up prepared statements.
 func TestPoolerHint(t *testing.T) {
 	onEach(t, func(t *testing.T, f *storetest.Fixture) {
-		db := f.Open(dsns.With(pooled(t, f.DSN), "default_query_exec_mode", "cache_statement"))
+		db := f.Open(dsns.With(pgbouncer.Start(t, f.DSN), "default_query_exec_mode", "cache_statement"))
 		// The pooler moves sessions between clients that use the same names for prepared statements. Old
 		// versions of PgBouncer do not track prepared statements.
 		var mu sync.Mutex
@@ -210,7 +117,7 @@ func TestPoolerHint(t *testing.T) {
 func TestWatchLeavesPooledSessionsAlone(t *testing.T) {
 	onEach(t, func(t *testing.T, f *storetest.Fixture) {
 		ctx := f.Context()
-		session, err := f.Open(dsns.With(pooled(t, f.DSN), "default_query_exec_mode", "exec")).Conn(ctx)
+		session, err := f.Open(dsns.With(pgbouncer.Start(t, f.DSN), "default_query_exec_mode", "exec")).Conn(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -235,7 +142,7 @@ func TestWatchLeavesPooledSessionsAlone(t *testing.T) {
 
 func TestStalePlansBehindPooler(t *testing.T) {
 	onEach(t, func(t *testing.T, f *storetest.Fixture) {
-		dsn := pooled(t, f.DSN)
+		dsn := pgbouncer.Start(t, f.DSN)
 		for name, option := range map[string]string{"pgx": "", "pq": "&binary_parameters=yes#pq", "pgdriver": "#pgdriver"} {
 			t.Run(name, func(t *testing.T) {
 				g := pgtest.New(t, dsn+option) // a single client keeps its session, so it may prepare statements
