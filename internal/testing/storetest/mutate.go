@@ -2,7 +2,9 @@ package storetest
 
 import (
 	"fmt"
+	"maps"
 	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -13,8 +15,14 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/mutant"
 )
 
-// groups lists the statements to mutate, by name, together with the tests that run them. Slow and
-// random tests are left out.
+// A Group names statements to mutate, and the suite's tests that run them. Spaces separate the names.
+type Group struct {
+	Statements, Tests string
+	// Own holds further tests, by name.
+	Own map[string]func(*Fixture)
+}
+
+// groups covers a relay's turn on every engine. Slow and random tests are left out.
 var groups = []struct{ statements, tests string }{
 	{"claim free own", "ClaimOneLane ClaimDoesNotWait OtherLanesLocked ClockSetBack"},
 	{"lockLane", "OperatorWaitsForTheLane OtherLanesLocked"},
@@ -46,12 +54,6 @@ var groups = []struct{ statements, tests string }{
 	{"packed ready readyExcept boundReady chooseExcept", "ReadyPaths ReadyReach"},
 }
 
-// harmlessFile lists the mutants that may survive. A line is "STATEMENTS: PART", or
-// "STATEMENTS: PART -> CHANGE" for only one change. A final * stands for any text. A
-// final " ?" marks a mutant that only some query plans expose. The comment before a line gives
-// the reason.
-const harmlessFile = "testdata/mutants.txt"
-
 // NeedMutants skips a test unless OUTBOX_MUTANTS is 1.
 func NeedMutants(t *testing.T) {
 	t.Helper()
@@ -65,11 +67,25 @@ func NeedMutants(t *testing.T) {
 //
 // Each statement is a subtest. All share the outbox of f, which has no tables yet.
 func Mutate(t *testing.T, f *Fixture) {
+	var all []Group
+	for _, g := range groups {
+		all = append(all, Group{Statements: g.statements, Tests: g.tests})
+	}
+	MutateGroups(t, f, "testdata/mutants.txt", all...)
+}
+
+// MutateGroups is like [Mutate], for statements that only some servers of an engine get.
+//
+// harmlessFile lists the mutants that may survive. A line is "STATEMENTS: PART", or
+// "STATEMENTS: PART -> CHANGE" for only one change. A final * stands for any text. A
+// final " ?" marks a mutant that only some query plans expose. The comment before a line gives
+// the reason.
+func MutateGroups(t *testing.T, f *Fixture, harmlessFile string, groups ...Group) {
 	f.Migrate()
-	harmless, counts := f.readHarmless(), map[string]int{}
+	harmless, counts := f.readHarmless(harmlessFile), map[string]int{}
 	for _, group := range groups {
-		tests := strings.Fields(group.tests)
-		for name := range strings.FieldsSeq(group.statements) {
+		tests := group.tests()
+		for name := range strings.FieldsSeq(group.Statements) {
 			if len(pieces(f.Store, name)) == 0 {
 				continue
 			}
@@ -83,7 +99,7 @@ func Mutate(t *testing.T, f *Fixture) {
 		}
 	}
 	for name := range harmless {
-		t.Errorf("%s names the statement %s, which no group in mutate.go mutates", harmlessFile, name)
+		t.Errorf("%s names the statement %s, which no group mutates", harmlessFile, name)
 	}
 	t.Logf("mutants: %d tried, %d killed, %d invalid, %d listed, %d survived",
 		counts["tried"], counts["killed"], counts["invalid"], counts["listed"], counts["survived"])
@@ -92,7 +108,7 @@ func Mutate(t *testing.T, f *Fixture) {
 // aboutData matches errors that valid statements cause. Any other error marks a mutant as invalid.
 var aboutData = regexp.MustCompile(`(?i)constraint|duplicate|more than (one|1) row|Scan error|must not be negative|disappeared|ORA-0(0001|2290|1427)`)
 
-func (f *Fixture) mutateStatement(t *testing.T, name string, tests, harmless []string, counts map[string]int) {
+func (f *Fixture) mutateStatement(t *testing.T, name string, tests []test, harmless []string, counts map[string]int) {
 	unused := slices.Clone(harmless)
 	for i, piece := range pieces(f.Store, name) {
 		for _, m := range mutant.Of(*piece) {
@@ -118,38 +134,48 @@ func (f *Fixture) mutateStatement(t *testing.T, name string, tests, harmless []s
 				t.Logf("invalid %s: %s: %v", name, id, failure.err)
 			}
 			if failure != nil && listed && !slices.Contains(harmless, id+" ?") {
-				t.Errorf("%s lists %s: %s, but %s fails: %s", harmlessFile, name, id, test, failure.text)
+				t.Errorf("%s: %s is listed as harmless, but %s fails: %s", name, id, test, failure.text)
 			}
 			counts["tried"]++
 			counts[outcome]++
 		}
 	}
 	for _, line := range unused {
-		t.Errorf("%s lists %s: %s, which does not exist", harmlessFile, name, line)
+		t.Errorf("%s: %s is listed as harmless, but does not exist", name, line)
 	}
 }
 
 // kill runs tests on a changed store until one fails. It moves that test to the front,
 // because it is likely to kill the next mutant too.
-func (f *Fixture) kill(names []string, change func(dialect.Store)) (string, *failure) {
-	for i, name := range names {
+func (f *Fixture) kill(tests []test, change func(dialect.Store)) (string, *failure) {
+	for i, test := range tests {
 		f.Clear()
 		g := *f
 		g.change = change
 		g.Bind()
-		if failure := g.try(testNamed(name)); failure != nil {
-			copy(names[1:], names[:i])
-			names[0] = name
-			return name, failure
+		if failure := g.try(test.run); failure != nil {
+			copy(tests[1:], tests[:i])
+			tests[0] = test
+			return test.name, failure
 		}
 	}
 	return "", nil
 }
 
-func testNamed(name string) func(*Fixture) {
+func (g Group) tests() (list []test) {
+	for name := range strings.FieldsSeq(g.Tests) {
+		list = append(list, testNamed(name))
+	}
+	for _, name := range slices.Sorted(maps.Keys(g.Own)) {
+		list = append(list, test{name, g.Own[name]})
+	}
+	return list
+}
+
+func testNamed(name string) test {
 	for _, test := range tests {
 		if test.name == name {
-			return test.run
+			return test
 		}
 	}
 	panic("no test " + name)
@@ -173,9 +199,9 @@ func pieces(store dialect.Store, name string) (list []*string) {
 	return list
 }
 
-// readHarmless returns the entries of harmlessFile by statement.
-func (f *Fixture) readHarmless() map[string][]string {
-	text, err := os.ReadFile(harmlessFile)
+// readHarmless returns the entries of a file by statement.
+func (f *Fixture) readHarmless(file string) map[string][]string {
+	text, err := os.ReadFile(filepath.Clean(file))
 	f.OK(err)
 	entries := map[string][]string{}
 	for line := range strings.Lines(string(text)) {

@@ -15,10 +15,13 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-var tests = []struct {
+// A test is one case of the suite.
+type test struct {
 	name string
 	run  func(*Fixture)
-}{
+}
+
+var tests = []test{
 	{"Everything", (*Fixture).Everything},
 	{"Claim", (*Fixture).RaceClaims},
 	{"ViewContent", (*Fixture).CheckContent},
