@@ -41,6 +41,18 @@ func TestStore(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) *storetest.Fixture { return unmigrated(t, dsn) })
 }
 
+// TestMutants changes the statements that only Citus gets.
+func TestMutants(t *testing.T) {
+	storetest.NeedMutants(t)
+	storetest.MutateGroups(t, unmigrated(t, sharding(citus.DSN(t))), "testdata/mutants.txt",
+		storetest.Group{Statements: "citusArchive", Tests: "SettleOutcomes SettleNamedRows SettleRound"},
+		storetest.Group{
+			Statements: "citusFence citusLockDue citusCopyDue citusDeleteDue",
+			Tests:      "SurfaceOneLane Surface LostDuringSurface ThiefHasNotCommitted CancelAndSurface OtherLanesLocked",
+		},
+	)
+}
+
 // distributed returns an outbox in a distributed schema.
 func distributed(t *testing.T, dsn string) *storetest.Fixture {
 	t.Helper()
