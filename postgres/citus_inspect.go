@@ -100,14 +100,23 @@ func (l layout) problem() string {
 	return ""
 }
 
-// unmanaged returns the tables that are not in Citus's metadata, as SQL literals.
-func (l layout) unmanaged() (literals []string) {
+// unmanaged returns the tables that are not in Citus's metadata.
+func (l layout) unmanaged() (tables []string) {
 	for _, t := range l.tables {
 		if !t.managed {
-			literals = append(literals, "'"+strings.ReplaceAll(t.table, "'", "''")+"'")
+			tables = append(tables, t.table)
 		}
 	}
-	return literals
+	return tables
+}
+
+// callForEach returns a statement for an operator, which calls a function with each table.
+func callForEach(function string, tables []string) string {
+	var literals []string
+	for _, table := range tables {
+		literals = append(literals, "'"+strings.ReplaceAll(table, "'", "''")+"'")
+	}
+	return "SELECT " + function + "(t) FROM unnest(ARRAY[" + strings.Join(literals, ", ") + "]::regclass[]) AS t;"
 }
 
 // cluster reports what endangers an outbox on Citus.
@@ -116,13 +125,14 @@ func (in *inspector) cluster(ctx context.Context, on querier) error {
 	plain := l.unmanaged()
 	if len(plain) > 0 && l.distributes && !l.onWorker {
 		in.Warnf("Citus does not commit plain tables atomically with distributed ones, so a crash can keep a change to those and lose its message or inbox record: "+
-			"stop all of the outbox's programs, run SELECT citus_add_local_table_to_metadata(t) FROM unnest(ARRAY[%s]::regclass[]) AS t; "+
-			"that resets the counters and their grants, so run `outbox migrate` and apply `outbox schema --grants` before you start them again", strings.Join(plain, ", "))
+			"if this is a tenant's schema, call citus_schema_distribute for it; otherwise stop all of the outbox's programs, run %s "+
+			"that resets the counters and their grants, so run `outbox migrate` and apply `outbox schema --grants` before you start them again",
+			callForEach("citus_add_local_table_to_metadata", plain))
 	}
 	if len(plain) == len(l.tables) {
 		return nil
 	}
-	for _, check := range []func(context.Context, querier) error{in.workerGuards, in.sequenceRights, in.clocks, in.lateCommits} {
+	for _, check := range []func(context.Context, querier) error{in.workerGuards, in.sequenceRights, in.clocks, in.lateCommits, in.oldCopies} {
 		if err := check(ctx, on); err != nil {
 			return err
 		}
@@ -138,7 +148,8 @@ WHERE has_table_privilege(t.name, 'INSERT') AND NOT has_sequence_privilege(s.nam
 func (in *inspector) sequenceRights(ctx context.Context, on querier) error {
 	denied, err := query(ctx, on, sqlstore.One[string], deniedSequencesSQL, in.store.names([]string{"{ready}", "{parked}", "{done}"}))
 	if len(denied) > 0 {
-		in.Problemf("on Citus, an insert needs the table's sequence: apply `outbox schema --grants` again, or run GRANT USAGE ON SEQUENCE %s TO %s",
+		in.Problemf("on Citus, an insert needs the table's sequence: run `outbox migrate` as the tables' owner, "+
+			"and then apply `outbox schema --grants` again or run GRANT USAGE ON SEQUENCE %s TO %s",
 			strings.Join(denied, ", "), quote(in.session.role))
 	}
 	return err
@@ -160,4 +171,19 @@ func (in *inspector) clocks(ctx context.Context, on querier) error {
 			"so delays, retries and expiries are off by as much: synchronize them")
 	}
 	return nil
+}
+
+const oldCopiesSQL = `
+SELECT t.name FROM unnest($1::text[]) AS t (name)
+JOIN pg_catalog.pg_dist_partition AS p ON p.logicalrelid = to_regclass(t.name)
+WHERE pg_relation_size(p.logicalrelid) > 0 OR EXISTS (SELECT FROM pg_partition_tree(p.logicalrelid) WHERE pg_relation_size(relid) > 0)`
+
+// oldCopies warns of the messages that Citus leaves on the coordinator when it distributes a table.
+func (in *inspector) oldCopies(ctx context.Context, on querier) error {
+	tables, err := query(ctx, on, sqlstore.One[string], oldCopiesSQL, in.store.names([]string{"{ready}", "{parked}", "{done}"}))
+	if len(tables) > 0 {
+		in.Warnf("the Citus coordinator keeps copies of messages from before the distribution, which no purge or erase can reach: as the tables' owner, run %s",
+			callForEach("truncate_local_data_after_distributing_table", tables))
+	}
+	return err
 }

@@ -38,5 +38,5 @@ func TestGrants(t *testing.T) {
 	operator.Audit()
 
 	f.Exec("REVOKE USAGE ON SEQUENCE {schema}.outbox_done_pos_seq FROM outbox_relay")
-	f.Says(relay.Inspect().Problems, "GRANT USAGE", "outbox_done_pos_seq")
+	f.Says(relay.Inspect().Problems, "outbox migrate", "GRANT USAGE", "outbox_done_pos_seq")
 }

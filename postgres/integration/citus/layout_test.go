@@ -33,7 +33,7 @@ func TestPlainTablesBesideShardedOnes(t *testing.T) {
 	f.Exec("CREATE TABLE {thing} (id int)")
 	f.Exec("SELECT create_distributed_table('{thing}', 'id', shard_count => 2)")
 	warnings := f.Inspect().Warnings
-	f.Says(warnings, "atomically")
+	f.Says(warnings, "atomically", "citus_schema_distribute")
 	_, remedy, _ := strings.Cut(warnings[0], " run ")
 	remedy, then, _ := strings.Cut(remedy, ";")
 	f.Insert(storetest.Message("a", ""), storetest.Message("b", ""))
@@ -44,6 +44,26 @@ func TestPlainTablesBesideShardedOnes(t *testing.T) {
 	f.Insert(storetest.Message("c", ""))
 	f.Is("ready", f.ReadyTopics(), "[a b c]")
 	f.Is("warnings after the remedy", f.Inspect().Warnings, "[]")
+}
+
+func TestOldCopiesOnTheCoordinator(t *testing.T) {
+	for _, partitioned := range []bool{false, true} {
+		f := onCoordinator(t, citus.DSN(t))
+		if partitioned {
+			_, err := f.Store.(dialect.Partitioner).PartitionDone(t.Context(), f.DB)
+			f.OK(err)
+		}
+		f.Insert(storetest.Message("published", ""), storetest.Message("waiting", ""))
+		f.Settle(f.Claim(1, "relay"), dialect.Settlement{Published: f.Refs("published"), Archive: true})
+		f.Exec(distributeSQL)
+		warnings := f.Inspect().Warnings
+		f.Says(warnings, "keeps copies", "outbox_done")
+		_, remedy, _ := strings.Cut(warnings[0], " run ")
+		f.Script(remedy)
+		f.Is("warnings after the remedy", f.Inspect().Warnings, "[]")
+		f.Is("ready", f.ReadyTopics(), "[waiting]")
+		f.Is("done", f.Count("SELECT count(*) FROM {done}"), 1)
+	}
 }
 
 func TestWritesThroughAWorker(t *testing.T) {
