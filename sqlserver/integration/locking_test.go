@@ -4,9 +4,12 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	mssql "github.com/microsoft/go-mssqldb"
 
@@ -22,6 +25,9 @@ func TestNewDatabase(t *testing.T) {
 		"OpenProducer":     (*fixture).readBesideProducer,
 		"CommitDuringRead": (*fixture).commitDuringRead,
 		"LockedRow":        (*fixture).readBesideLockedRow,
+		"Keyless":          (*fixture).readBesideKeyless,
+		"Parked":           (*fixture).lookAtParked,
+		"BusyLane":         (*fixture).lookBesideBusyLane,
 		"UndoneDelete":     (*fixture).readBesideDelete,
 		"Surface":          func(f *fixture) { storetest.SurfaceSkipsOpenProducer(&f.Fixture) },
 	} {
@@ -31,6 +37,23 @@ func TestNewDatabase(t *testing.T) {
 			test(f)
 		})
 	}
+}
+
+// TestMutantsNewDatabase changes the statements that only a database without snapshots gets.
+func TestMutantsNewDatabase(t *testing.T) {
+	storetest.NeedMutants(t)
+	d := standInWith(t, "OFF")
+	on := func(test func(*fixture)) func(*storetest.Fixture) {
+		return func(f *storetest.Fixture) { test(&fixture{*f, d}) }
+	}
+	type own = map[string]func(*storetest.Fixture)
+	reads := own{"LockedRow": on((*fixture).readBesideLockedRow), "Keyless": on((*fixture).readBesideKeyless)}
+	looks := own{"OpenProducer": on((*fixture).readBesideProducer), "Parked": on((*fixture).lookAtParked), "BusyLane": on((*fixture).lookBesideBusyLane)}
+	storetest.MutateGroups(t, &unmigrated(t, d).Fixture, "testdata/mutants_locking.txt",
+		storetest.Group{Statements: "chooseUnlocked", Tests: "ReadyPaths ReadyReach", Own: reads},
+		storetest.Group{Statements: "present", Own: reads},
+		storetest.Group{Statements: "pendingUnlocked lockIdleLanes", Tests: "Pending", Own: looks},
+	)
 }
 
 func TestNewDatabaseReport(t *testing.T) {
@@ -143,12 +166,52 @@ func (f *fixture) commitDuringRead() {
 // readBesideLockedRow checks that a locked row holds back the newer rows of its key, and no others.
 func (f *fixture) readBesideLockedRow() {
 	f.Insert(keyed("a1", "a2", "a3", "b1", "b2", "b3", "c1")...)
+	a1, b2 := f.Ref("a1").Place, f.Ref("b2").Place
 	tx := f.Begin()
-	f.ExecIn(tx, `UPDATE {ready} SET replay = 0 WHERE seq IN (1, 5)`)
+	f.ExecIn(tx, `UPDATE {ready} SET replay = 0 WHERE seq IN (@p1, @p2)`, a1, b2)
 	f.Is("read", f.read(9), "[b1 c1]")
 	f.Is("short read", f.read(1), "[b1]")
+	rest, err := f.Store.Ready(f.Context(), f.DB, 1, a1, dialect.Limit{Rows: 9})
+	f.OK(err)
+	f.Is("read after the locked row", storetest.Topics(rest), "[a2 a3 b1 c1]")
 	f.OK(tx.Rollback())
 	f.Is("read without locks", f.read(9), "[a1 a2 a3 b1 b2 b3 c1]")
+}
+
+// readBesideKeyless checks that messages without a key do not wait for each other.
+func (f *fixture) readBesideKeyless() {
+	f.OK(f.Store.Insert(f.Context(), f.Begin(), []dialect.Message{storetest.Message("open", "")}))
+	f.Insert(storetest.Message("committed", ""))
+	ctx, cancel := context.WithCancel(f.Context())
+	defer cancel()
+	var reads atomic.Int32
+	stop := f.standIn.Watch(func(text string) {
+		if strings.Contains(text, "READPAST") && reads.Add(1) > 3 {
+			cancel() // the store would search for ever
+		}
+	})
+	defer stop()
+	rows, err := f.Store.Ready(ctx, f.DB, 1, 0, dialect.Limit{Rows: 9})
+	f.Is("read and error", fmt.Sprint(storetest.Topics(rows), err), "[committed] <nil>")
+}
+
+// lookAtParked checks what Pending makes of scheduled and dead messages, and of another owner's lease.
+func (f *fixture) lookAtParked() {
+	later := storetest.Message("later", "")
+	later.Delay = time.Hour
+	f.Insert(later, storetest.Message("dead", ""))
+	f.Park(f.Claim(1, "other"), true, "dead")
+	f.Is("work, held and error", fmt.Sprint(f.Store.Pending(f.Context(), f.DB, "me")), "false true <nil>")
+	f.Exec(`UPDATE {parked} SET available_at = {past} WHERE state = 'scheduled'`)
+	f.Is("work once it is due", f.hasWork(), true)
+}
+
+// lookBesideBusyLane checks that a locked lane counts as work, since its settle may leave some behind.
+func (f *fixture) lookBesideBusyLane() {
+	tx := f.Lock(`SELECT lane FROM {lane} WITH (UPDLOCK) WHERE lane = 1`)
+	f.Is("work", f.hasWork(), true)
+	f.OK(tx.Rollback())
+	f.Is("work without the lock", f.hasWork(), false)
 }
 
 // readBesideDelete deletes as a discard does, and rolls back.
