@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -39,13 +40,21 @@ func (s *store) routineGrants() string {
 		}
 		return list
 	}
+	enqueue := append(forms("enqueue", "text", "json", "jsonb", "bytea"), forms("enqueue_bytes", "bytea", "text")...)
+	first := `GRANT EXECUTE ON FUNCTION
+    ` + strings.Join(enqueue, ",\n    ") + `
+    TO outbox_producer; GRANT EXECUTE ON FUNCTION ` + sqlstore.Object(s.tables, escape, "inbox_record") + `(text, text)
+    TO outbox_consumer`
+	cancel := `GRANT EXECUTE ON FUNCTION ` + sqlstore.Object(s.tables, escape, "cancel") + `(uuid)
+    TO outbox_producer`
 	return `
 -- The routines, if they exist. They run with the caller's rights, so by default everyone may call them.
-DO $$ BEGIN GRANT EXECUTE ON FUNCTION
-    ` + strings.Join(append(forms("enqueue", "text", "json", "jsonb", "bytea"), forms("enqueue_bytes", "bytea", "text")...), ",\n    ") + `
-    TO outbox_producer; GRANT EXECUTE ON FUNCTION ` + sqlstore.Object(s.tables, escape, "inbox_record") + `(text, text)
-    TO outbox_consumer; EXCEPTION WHEN undefined_function THEN NULL; END $$;
-DO $$ BEGIN GRANT EXECUTE ON FUNCTION ` + sqlstore.Object(s.tables, escape, "cancel") + `(uuid)
-    TO outbox_producer; EXCEPTION WHEN undefined_function THEN NULL; END $$;
-`
+-- Citus would pass these grants to its workers without quoting the names. Only its coordinator needs them.` +
+		fmt.Sprintf(routineGrantSQL, first) + fmt.Sprintf(routineGrantSQL, cancel) + "\n"
 }
+
+// routineGrantSQL is a format that takes GRANT statements. An exception also restores the setting.
+const routineGrantSQL = `
+DO $$ DECLARE was text = current_setting('citus.enable_ddl_propagation', true); BEGIN
+    PERFORM set_config('citus.enable_ddl_propagation', 'off', true) WHERE was IS NOT NULL; %s; PERFORM
+    set_config('citus.enable_ddl_propagation', was, true) WHERE was IS NOT NULL; EXCEPTION WHEN undefined_function THEN NULL; END $$;`
