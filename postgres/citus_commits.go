@@ -90,25 +90,28 @@ SELECT pg_catalog.shard_name(logicalrelid, shardid) FROM pg_catalog.pg_dist_shar
 WHERE logicalrelid IN (SELECT to_regclass(name) FROM unnest($1::text[]) AS name)`
 
 const lateCommitsSQL = `
--- Counts the prepared transactions of Citus that are older than $2, and hold a lock on one of the shards in $1.
+-- Counts the prepared transactions of Citus that are older than $2, and have locked one of the shards in $1 for more than reading.
 SELECT (
     SELECT count(*) FROM pg_prepared_xact() AS x
     WHERE starts_with(x.gid, 'citus_') AND x.prepared < statement_timestamp() - $2::bigint * interval '1 microsecond'
       AND EXISTS (
         SELECT FROM pg_lock_status() AS k WHERE k.pid IS NULL GROUP BY k.virtualtransaction
         HAVING bool_or(k.transactionid = x.transaction)
-           AND bool_or(k.relation IN (SELECT to_regclass(name)::oid FROM unnest($1::text[]) AS name))))` + onTablesNodeSQL
+           AND bool_or(k.mode <> 'AccessShareLock' AND k.relation IN (SELECT to_regclass(name)::oid FROM unnest($1::text[]) AS name))))` + onTablesNodeSQL
 
-// lateCommits warns of second phases that take longer than a read waits. No count or list shows their messages.
+// lateCommits warns of second phases that take longer than a read waits. No count or list shows what they wrote.
 func (in *inspector) lateCommits(ctx context.Context, on querier) error {
-	shards, err := query(ctx, on, sqlstore.One[string], shardsSQL, in.store.names([]string{"{ready}", "{parked}", "{lane}"}))
+	shards, err := query(ctx, on, sqlstore.One[string], shardsSQL, in.store.names(tablesOf(in.Version)))
 	if err != nil {
 		return err
 	}
 	var late int
 	_, err = query1(ctx, on, []any{&late}, in.store.sql.lateCommits, shards, sqlstore.Micros(secondPhaseWait))
+	if serverError(err).Code == "42501" { // insufficient_privilege
+		return nil // the server hides its locks from this role, and a producer can do without them
+	}
 	if late > 0 {
-		in.Warnf("the outbox's Citus worker has unfinished commits (%d), so their messages are not counted and later ones may wait: %s", late, secondPhaseRemedy)
+		in.Warnf("the outbox's Citus worker has unfinished commits (%d), so their changes are invisible and later messages may wait: %s", late, secondPhaseRemedy)
 	}
 	return err
 }

@@ -1660,7 +1660,7 @@ SELECT (
       AND EXISTS (
         SELECT FROM pg_lock_status() AS k WHERE k.pid IS NULL GROUP BY k.virtualtransaction
         HAVING bool_or(k.transactionid = x.transaction)
-           AND bool_or(k.relation IN (SELECT to_regclass(name)::oid FROM unnest($1::text[]) AS name)))) FROM (SELECT count(*) FROM "Odd ""x"""."order_lane") AS here
+           AND bool_or(k.mode <> 'AccessShareLock' AND k.relation IN (SELECT to_regclass(name)::oid FROM unnest($1::text[]) AS name)))) FROM (SELECT count(*) FROM "Odd ""x"""."order_lane") AS here
 
 -- onTablesNode --
 FROM (SELECT count(*) FROM "Odd ""x"""."order_lane") AS here

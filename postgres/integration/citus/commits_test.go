@@ -71,10 +71,13 @@ func TestLateSecondPhaseIsReported(t *testing.T) {
 		r.ok(err)
 		return strings.Join(report.Warnings, "\n")
 	}
-	r.commitLate(r.open(r.Workers[0].DSN), func(ctx context.Context, db *sql.DB) error { return enqueue(ctx, db, box, "late") })
+	r.commitLate(r.open(r.Workers[0].DSN), func(ctx context.Context, db *sql.DB) error {
+		_, err := db.ExecContext(ctx, "BEGIN; SELECT count(*) FROM tenant_1.outbox; SELECT tenant_0.outbox_enqueue('t', 'k', 't', '{}'); COMMIT")
+		return err
+	})
 	await.True(t, "a warning", func() bool { return strings.Contains(warnings(box), "unfinished commits (1)") })
 	if got := warnings(neighbor); strings.Contains(got, "unfinished") {
-		t.Errorf("another tenant of the worker has the warning %q", got)
+		t.Errorf("a tenant that was only read has the warning %q", got)
 	}
 	r.exec("SELECT recover_prepared_transactions()")
 	if got := warnings(box); strings.Contains(got, "unfinished") {
