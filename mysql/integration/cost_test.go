@@ -54,6 +54,8 @@ func testCost(t *testing.T, stale bool, except ...string) {
 		f.Exec(`INSERT INTO {inbox} (consumer, message_id) SELECT 'me', n.n FROM `+numbers, rows)
 		if stale {
 			f.Exec(`FLUSH TABLES {ready}, {parked}, {done}, {inbox}`)
+			// MariaDB reads its tables of statistics when it opens a table. That must not count against an operation.
+			f.Exec(`SELECT 1 FROM {ready}, {parked}, {done}, {inbox} LIMIT 0`)
 		}
 
 		// Use a single session, and read its counters before and after each operation.
@@ -150,9 +152,6 @@ func testCost(t *testing.T, stale bool, except ...string) {
 			f.OK(c.run())
 			n := reads() - before - own
 			t.Logf("%s reads %d", c.name, n)
-			if stale {
-				c.most += 4 // MariaDB 10.11 then reads two more entries in a round; a scan reads thousands
-			}
 			if n > c.most && !slices.Contains(except, strings.Fields(c.name)[0]) {
 				t.Errorf("%s reads %d rows and entries, want at most %d", c.name, n, c.most)
 			}
