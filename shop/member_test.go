@@ -1,13 +1,17 @@
 package shop
 
 import (
+	"context"
+	"errors"
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
@@ -45,6 +49,59 @@ func runOne(t *testing.T, cfg Config, changes ...func(*Entry)) *Shop {
 	t.Cleanup(running.Wait)
 	running.Go(func() { _ = s.Run(t.Context()) })
 	return s
+}
+
+// onceInspected is a dialect whose inspections fail after the first, until err is cleared.
+type onceInspected struct {
+	dialect.Dialect
+	begun atomic.Bool
+	err   atomic.Pointer[error]
+}
+
+func (d *onceInspected) Bind(tables dialect.Tables) (dialect.Store, error) {
+	store, err := d.Dialect.Bind(tables)
+	return onceInspectedStore{store, d}, err
+}
+
+type onceInspectedStore struct {
+	dialect.Store
+	d *onceInspected
+}
+
+func (s onceInspectedStore) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection, error) {
+	again := s.d.begun.Swap(true)
+	if err := s.d.err.Load(); again && err != nil {
+		return dialect.Inspection{}, *err
+	}
+	return s.Store.Inspect(ctx, db)
+}
+
+// An entry without a number of lanes takes the schema's. If the database fails meanwhile, no setting is to blame.
+func TestFailedCheckDoesNotBlameLanes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		failure := errors.New("the database fails")
+		d := &onceInspected{Dialect: sqlite.New()}
+		d.err.Store(&failure)
+		s := runOne(t, Config{}, func(e *Entry) {
+			o, err := outbox.New(e.DB, e.Dialect, outbox.Config{Prefix: "three", Lanes: 3})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := o.Migrate(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			e.Prefix, e.Dialect = "three", d
+		})
+		time.Sleep(time.Millisecond)
+		if err := s.Status()[0].Err; !errors.Is(err, failure) {
+			t.Errorf("the first check ends with %v, want %v", err, failure)
+		}
+		d.err.Store(nil)
+		time.Sleep(time.Minute)
+		if err := s.Status()[0].Err; err != nil {
+			t.Errorf("after the failure: %v", err)
+		}
+	})
 }
 
 func TestFailedMemberDoesNotWaitForPollMax(t *testing.T) {

@@ -163,7 +163,7 @@ func (m *Member) check(ctx context.Context, b *binding) {
 	err := b.Check(ctx)
 	if errors.Is(err, outbox.ErrNotReady) {
 		lanes := b.Tables().Lanes
-		if found, err := b.Inspect(ctx); err == nil && found.Lanes > 0 && m.source.Lanes == 0 {
+		if found := m.inspection.Load(); found != nil && found.Lanes > 0 && m.source.Lanes == 0 {
 			lanes = found.Lanes
 		}
 		if fresh, bindErr := m.bind(lanes); bindErr == nil {
