@@ -60,8 +60,10 @@ ignore_startup_parameters = extra_float_digits
 		t.Fatal(err)
 	}
 
-	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), binary, "-q", config) // later clean-ups need it
-	if os.Getuid() == 0 { // pgbouncer refuses to run as root
+	// The pooler outlives the test's context, because clean-ups go through it.
+	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), binary, "-q", config) //nolint:gosec // the installed program
+	// PgBouncer refuses to run as root.
+	if os.Getuid() == 0 {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: nobody(t, dir, config)}
 	}
 	p, err := child.Start("PgBouncer", cmd)
@@ -98,7 +100,7 @@ func nobody(t *testing.T, files ...string) *syscall.Credential {
 				t.Fatal(err)
 			}
 		}
-		return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
+		return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)} //nolint:gosec // ids have 32 bits
 	}
 	t.Skip("not run behind a pooler: there is no user to run pgbouncer as")
 	return nil
