@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -40,9 +41,11 @@ func ReadLosses(ctx context.Context, o *outbox.Outbox, counts outbox.Stats) ([]L
 	return losses, err
 }
 
-// Text describes the loss.
+// Text describes the loss. A command in its reason is for the producers. So Text drops the
+// backquotes, which would get the consumer's flags added to that command.
 func (l Loss) Text() string {
-	return fmt.Sprintf("messages of %q are missing, or may be, as of %s: %s", l.Topic, l.At.UTC().Format(time.RFC3339), l.Reason)
+	reason := strings.ReplaceAll(l.Reason, "`", "")
+	return fmt.Sprintf("messages of %q are missing, or may be, as of %s: %s", l.Topic, l.At.UTC().Format(time.RFC3339), reason)
 }
 
 // Finding describes the loss and how to acknowledge it.

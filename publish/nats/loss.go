@@ -179,7 +179,7 @@ func replayAdvice(p position.Position) string {
 		since = time.Unix(0, at.stamp)
 	}
 	since = since.Add(-time.Minute) // the producers have other clocks
-	return fmt.Sprintf("To send them again, let each producer run `outbox replay --since %s`", since.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("To send them again, run this on each producer's outbox: outbox replay --since %s", since.UTC().Format(time.RFC3339))
 }
 
 // between counts the sequences after low and up to high that the sorted batch has.
