@@ -244,6 +244,26 @@ func TestOlderReceiverMakesPositionsStale(t *testing.T) {
 	}
 }
 
+// The last older receiver stops after the source has asked the broker, and before it writes the position.
+func TestPositionFromAnOutdatedAnswerIsStale(t *testing.T) {
+	f := start(t, receive.Config{})
+	stopped := time.Now().Add(-time.Minute)
+	keeper, _ := dialect.As[dialect.Keeper](f.o.Store())
+	_, err := keeper.Swap(t.Context(), f.o.DB(), 0, dialect.Entry{Kind: position.Kind, Name: "untracked", Number: stopped.UnixMicro(), Value: "{}"})
+	f.must(err)
+	f.position()
+	for _, move := range []position.Move{
+		{Key: stepLog, To: "1", Asked: stopped.Add(-time.Minute)},
+		{Key: stepLog, From: "1", To: "2", Asked: stopped.Add(-time.Minute)},
+		{Key: stepLog, From: "2", To: "9", Asked: time.Now()},
+	} {
+		f.must(f.call(func(ctx context.Context, _ receive.Sink) error { return position.KeeperOf(ctx).Move(ctx, move) }))
+		if got, want := f.position().Stale, move.Asked.Before(stopped); got != want {
+			t.Errorf("at the offset %s, Stale is %v, want %v", move.To, got, want)
+		}
+	}
+}
+
 func TestPositionsWaitInMemoryForTheirTable(t *testing.T) {
 	f := &fixture{t: t, o: outboxtest.New(t, outbox.Config{})}
 	f.exec("DROP TABLE outbox_control; UPDATE outbox_meta SET step = 6")

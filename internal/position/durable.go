@@ -184,10 +184,13 @@ func (d *Durable) after(m Move) row {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	moved := d.clock.now()
+	if !m.Asked.IsZero() && d.clock.at(m.Asked).Before(d.staleUntil) {
+		moved = d.clock.at(m.Asked)
+	}
 	if last := d.last[m.Key].Moved; !moved.After(last) {
 		moved = last.Add(time.Nanosecond)
 	}
-	return row{record{Position{Key: m.Key, Offset: m.To, Note: m.Note, Moved: moved}, Name(d.owner)}, numberOf(m.To)}
+	return row{record{m.result(moved), Name(d.owner)}, numberOf(m.To)}
 }
 
 // wrote notes rows that the keeper has committed.

@@ -44,22 +44,44 @@ type Position struct {
 	Offset string `json:"offset"`
 	// Note holds what else the source knows about the offset, in at most 300 bytes of plain ASCII.
 	Note string `json:"note,omitempty"`
-	// Moved is when the position was last written, by the database's clock.
+	// Moved is when the position was last written, by the database's clock. But see [Move.Asked].
 	Moved time.Time `json:"moved"`
 	// Skip reports whether an operator has told the consumer to go on where its group is. The next move clears it.
 	// A restore can bring it back, so it covers only the messages from before Moved.
 	Skip bool `json:"skip,omitempty"`
+	// Undecided reports whether another program has moved the group ahead. Nobody knows whether it has handled the
+	// messages in between, so the source waits until an operator sets Skip or Reread.
+	Undecided bool `json:"undecided,omitempty"`
+	// Reread reports whether an operator has told the consumer to read those messages. The next move clears it.
+	Reread bool `json:"reread,omitempty"`
 	// Stale reports whether a receiver that keeps no positions may have stored later messages. The inbox may
 	// have forgotten those, so the source must go on where the group is. A move clears it, once that receiver has stopped.
 	Stale bool `json:"-"`
+}
+
+// Waits reports whether the source must wait for an operator.
+func (p Position) Waits() bool { return p.Undecided && !p.Stale }
+
+// Stay returns a move that keeps the offset and the note, and sets or clears Undecided.
+func (p Position) Stay(undecided bool) Move {
+	return Move{Key: p.Key, From: p.Offset, To: p.Offset, Note: p.Note, Undecided: undecided}
 }
 
 // A Move changes a position, provided that it is at the offset From. An empty From creates the position, and an
 // empty To deletes it. To may equal From, or lie before it.
 type Move struct {
 	Key
-	From, To string
-	Note     string
+	From, To  string
+	Note      string
+	Undecided bool
+	// Asked is when the source last asked where the group is. If a receiver without positions has run since, the
+	// position gets this time and so stays stale. Leave it zero if no other receiver can read the partition.
+	Asked time.Time
+}
+
+// result returns the position that the move leaves.
+func (m Move) result(moved time.Time) Position {
+	return Position{Key: m.Key, Offset: m.To, Note: m.Note, Undecided: m.Undecided, Moved: moved}
 }
 
 // Apply makes the move in a map of positions, or fails with [ErrElsewhere].
@@ -70,7 +92,7 @@ func (m Move) Apply(positions map[Key]Position) error {
 	case m.To == "":
 		delete(positions, m.Key)
 	default:
-		positions[m.Key] = Position{Key: m.Key, Offset: m.To, Note: m.Note, Moved: time.Now()}
+		positions[m.Key] = m.result(time.Now())
 	}
 	return nil
 }

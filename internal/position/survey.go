@@ -15,6 +15,9 @@ import (
 // Reports expire, so the entry untrackedName keeps that time as its number, in Unix microseconds.
 const untrackedName = "untracked"
 
+// lastBatch is how long a receiver may still store and acknowledge after it has reported its stop.
+const lastBatch = 2 * time.Second
+
 // Tracking is the part of a receiver's report that says whether it keeps positions.
 type Tracking struct {
 	Tracks bool `json:"tracks,omitempty"`
@@ -68,7 +71,7 @@ func untrackedUntil(report optional.Report, now time.Time) time.Time {
 	case said.Running:
 		return now.Add(optional.ReportSilence - report.Seen)
 	}
-	return now.Add(-report.Seen)
+	return now.Add(lastBatch - report.Seen)
 }
 
 // keepUntracked raises the entry [untrackedName]. If another instance is faster, its time is as good.

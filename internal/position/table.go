@@ -110,11 +110,24 @@ func (t *Table) List(ctx context.Context) ([]Position, error) {
 
 // Skip sets Skip in the positions, and returns how many it has changed. It stops with [ErrElsewhere] at one that has moved.
 func (t *Table) Skip(ctx context.Context, positions []Position) (int, error) {
-	c, err := t.read(ctx)
+	now, err := t.entries.Clock(ctx, t.db)
 	if err != nil {
 		return 0, err
 	}
-	now, err := t.entries.Clock(ctx, t.db)
+	return t.decide(ctx, positions, func(p *Position) {
+		p.Skip, p.Reread = true, false
+		p.Moved = now.UTC()
+	})
+}
+
+// Reread is like Skip, and sets Reread.
+func (t *Table) Reread(ctx context.Context, positions []Position) (int, error) {
+	return t.decide(ctx, positions, func(p *Position) { p.Skip, p.Reread = false, true })
+}
+
+// decide stores an operator's decision in the positions.
+func (t *Table) decide(ctx context.Context, positions []Position, change func(*Position)) (int, error) {
+	c, err := t.read(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -124,8 +137,8 @@ func (t *Table) Skip(ctx context.Context, positions []Position) (int, error) {
 			return i, ErrElsewhere
 		}
 		old := r.number
-		r.Skip = true
-		r.Moved = now.UTC()
+		change(&r.Position)
+		r.Undecided = false
 		r.number = newNumber()
 		if err := t.swap(ctx, old, r.entry()); err != nil {
 			return i, err
@@ -154,4 +167,7 @@ func (t *Table) swap(ctx context.Context, old int64, e dialect.Entry) error {
 // A clock follows the database's time without asking again.
 type clock struct{ theirs, ours time.Time }
 
-func (c clock) now() time.Time { return c.theirs.Add(time.Since(c.ours)).UTC() }
+func (c clock) now() time.Time { return c.at(time.Now()) }
+
+// at converts a time of this process to the database's.
+func (c clock) at(t time.Time) time.Time { return c.theirs.Add(t.Sub(c.ours)).UTC() }
