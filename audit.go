@@ -27,7 +27,9 @@ const (
 	ActionPace       = "pace"
 	ActionExpire     = "expire"
 	// ActionSkip lets a consumer skip ahead. It counts positions, not messages.
-	ActionSkip     = "skip"
+	ActionSkip = "skip"
+	// ActionReread lets a consumer read what another program has passed. It counts positions too.
+	ActionReread   = "reread"
 	ActionTakeOver = "take over"
 	// ActionDrop drops partitions of the done table. It counts partitions, not messages.
 	ActionDrop = "drop partitions"

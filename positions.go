@@ -25,6 +25,9 @@ type Position struct {
 	Moved time.Time `json:"moved"`
 	// Skipping reports whether [Operator.Skip] was called, and no receiver has obeyed it yet.
 	Skipping bool `json:"skipping"`
+	// Undecided reports whether another program or tool has moved the group ahead. The receivers then
+	// leave the partition or stream alone until [Operator.Skip] or [Operator.Reread] is called.
+	Undecided bool `json:"undecided"`
 }
 
 // Positions returns the positions of the consumer that stores its messages in this outbox, sorted by topic and
@@ -33,13 +36,18 @@ func (o *Outbox) Positions(ctx context.Context, topic string) ([]Position, error
 	found, err := o.positions(ctx, topic)
 	list := make([]Position, len(found))
 	for i, p := range found {
-		list[i] = Position{Broker: p.Broker, Group: p.Group, Topic: p.Topic, Partition: p.Partition, Offset: p.Offset, Moved: p.Moved, Skipping: p.Skip}
+		list[i] = Position{
+			Broker: p.Broker, Group: p.Group, Topic: p.Topic, Partition: p.Partition,
+			Offset: p.Offset, Moved: p.Moved, Skipping: p.Skip, Undecided: p.Undecided,
+		}
 	}
 	return list, err
 }
 
+func (o *Outbox) positionTable() *position.Table { return position.TableOf(o.dialect, o.store, o.db) }
+
 func (o *Outbox) positions(ctx context.Context, topic string) ([]position.Position, error) {
-	table := position.TableOf(o.dialect, o.store, o.db)
+	table := o.positionTable()
 	if table == nil {
 		return nil, nil
 	}
@@ -59,8 +67,8 @@ func (o *Outbox) positions(ctx context.Context, topic string) ([]position.Positi
 // Skip tells a consumer to go on where its group is at the broker, and records the action. The consumer does not get the
 // messages between its position and the group's. An empty topic means all. Skip returns the number of positions.
 //
-// Stop the receivers, move the group with the broker's tools, call Skip, and start the receivers. Skip fails while one
-// runs, because that would have read those messages already.
+// Stop the receivers, move the group with the broker's tools, call Skip, and start the receivers. While a receiver
+// runs, Skip changes only the undecided positions, and fails if there are none.
 func (p *Operator) Skip(ctx context.Context, topic string) (int, error) {
 	list, err := p.o.positions(ctx, topic)
 	if err != nil || len(list) == 0 {
@@ -70,19 +78,41 @@ func (p *Operator) Skip(ctx context.Context, topic string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, r := range receivers {
-		if r.Running {
-			return 0, fmt.Errorf("the receiver %q is running: stop all receivers, and then move the group; one that was killed counts for 30 seconds", r.Owner)
-		}
+	running := slices.IndexFunc(receivers, func(r ReceiverState) bool { return r.Running })
+	if running >= 0 {
+		list = undecided(list)
 	}
-	return p.record(ctx, ActionSkip, skipSelection(topic, list), func() (int, error) {
-		n, err := position.TableOf(p.o.dialect, p.o.store, p.o.db).Skip(ctx, list)
+	if len(list) == 0 {
+		return 0, fmt.Errorf("the receiver %q is running, and waits for no decision: stop all receivers, and then move the group; "+
+			"one that was killed counts for 30 seconds", receivers[running].Owner)
+	}
+	return p.record(ctx, ActionSkip, positionSelection(topic, list), func() (int, error) {
+		n, err := p.o.positionTable().Skip(ctx, list)
 		return n, p.o.wrap(ActionSkip, err)
 	})
 }
 
-// skipSelection describes a skip for the audit. Its offsets are what an operator needs to undo it.
-func skipSelection(topic string, list []position.Position) string {
+// Reread tells a consumer to go on at its undecided positions, and records the action. The consumer then handles the
+// messages that another program or tool has passed. An empty topic means all. Reread returns the number of positions.
+// The receivers may keep running.
+func (p *Operator) Reread(ctx context.Context, topic string) (int, error) {
+	list, err := p.o.positions(ctx, topic)
+	list = undecided(list)
+	if err != nil || len(list) == 0 {
+		return 0, err
+	}
+	return p.record(ctx, ActionReread, positionSelection(topic, list), func() (int, error) {
+		n, err := p.o.positionTable().Reread(ctx, list)
+		return n, p.o.wrap(ActionReread, err)
+	})
+}
+
+func undecided(list []position.Position) []position.Position {
+	return slices.DeleteFunc(list, func(p position.Position) bool { return !p.Undecided })
+}
+
+// positionSelection describes positions for the audit. An operator needs their offsets to undo a skip.
+func positionSelection(topic string, list []position.Position) string {
 	selection := "--all"
 	if topic != "" {
 		selection = "--topic " + shell.Quote(position.Name(topic))

@@ -88,6 +88,7 @@ func (r *Receiver) noteSuccess() {
 
 // warn replaces the source's warning.
 func (r *Receiver) warn(err error) {
+	err = shell.AddressError(err, shell.Selector(r.outbox.Tables()))
 	r.change(func(s *outbox.ReceiverState) {
 		if err == nil {
 			r.warning = ""

@@ -162,7 +162,7 @@ func (p *Page) findings(problems []string, now sample, c statusreport.Consumer) 
 		list = append(list, finding{Text: "Problem: " + visible(problem)})
 	}
 	if c.Stall != "" {
-		list = append(list, finding{Text: "Stalled: " + visible(c.Stall)})
+		list = append(list, finding{Text: "Stalled: " + visible(shell.Address(c.Stall, p.flags()))})
 	}
 	for _, loss := range c.Losses {
 		list = append(list, finding{"Lost: " + visible(shell.Address(loss.Finding(), p.flags())) + ".", "parked?id=" + loss.ID.String(), "Look at the notice"})

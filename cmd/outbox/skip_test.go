@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// putPositions gives an outbox a position at the offset 4711 in each topic.
+// putPositions gives an outbox a position at the offset 4711 in each topic. The one in "moved" is undecided.
 func putPositions(t *testing.T, dsn string, topics ...string) {
 	t.Helper()
 	box, err := outbox.New(openDB(t, dsn), sqlite.New(), outbox.Config{})
@@ -26,7 +26,7 @@ func putPositions(t *testing.T, dsn string, topics ...string) {
 	}
 	for _, topic := range topics {
 		key := position.Key{Broker: "Kafka", Group: "billing", Topic: position.Name(topic), Partition: 2}
-		if err := keeper.Move(t.Context(), position.Move{Key: key, To: "4711"}); err != nil {
+		if err := keeper.Move(t.Context(), position.Move{Key: key, To: "4711", Undecided: topic == "moved"}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -47,6 +47,18 @@ func TestSkip(t *testing.T) {
 	s.OK("", "skip", "--topic", odd)
 	s.Says(cli.ExitOK, "skip --topic refunds --dry-run --json", `"skipping": false`)
 	s.Says(cli.ExitOK, "audit", "skip", "orders/2 at 4711")
+}
+
+func TestReread(t *testing.T) {
+	t.Parallel()
+	s := cmdtest.Migrated(t)
+	putPositions(t, s.Env["OUTBOX_DSN"], "orders", "moved")
+	s.Says(cli.ExitFailed, "reread --topic orders", "no position waits for a decision")
+	s.Says(cli.ExitOK, "reread --all --dry-run", "undecided: skip or reread")
+	s.Says(cli.ExitOK, "positions --json", `"undecided": true`)
+	s.Says(cli.ExitOK, "reread --all", "this offset")
+	s.Says(cli.ExitFailed, "reread --all", "no position waits for a decision")
+	s.Says(cli.ExitOK, "audit", "reread", "(from moved/2 at 4711)")
 }
 
 func TestMoveCarriesPositions(t *testing.T) {

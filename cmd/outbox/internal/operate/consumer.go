@@ -74,7 +74,7 @@ func consumerRows(c statusreport.Consumer, s counted, flags string) [][]string {
 	for _, r := range c.Latest() {
 		text := fmt.Sprintf("%s, from %s, seen %s ago", r.State(), cli.Printable(cmp.Or(r.Source, "a producer's relay")), cli.Age(r.Seen))
 		if r.Failure != "" {
-			text += ": " + cli.Printable(r.Failure)
+			text += ": " + cli.Printable(shell.Address(r.Failure, flags))
 		}
 		rows = append(rows, []string{"receiver " + cli.Printable(r.Owner), text})
 	}
@@ -82,7 +82,7 @@ func consumerRows(c statusreport.Consumer, s counted, flags string) [][]string {
 		rows = append(rows, []string{"earlier receivers", fmt.Sprintf("%d; --json lists them", n)})
 	}
 	if c.Stall != "" {
-		rows = append(rows, []string{"STALLED", cli.Printable(c.Stall)})
+		rows = append(rows, []string{"STALLED", cli.Printable(shell.Address(c.Stall, flags))})
 	}
 	for _, loss := range c.Losses {
 		rows = append(rows, []string{"LOST", cli.Printable(shell.Address(loss.Finding(), flags))})

@@ -57,6 +57,9 @@ func positions(ctx context.Context, o *database.Opened, topic string) (scope.Rep
 		if p.Skipping {
 			next = "the group's offset"
 		}
+		if p.Undecided {
+			next = "undecided: skip or reread"
+		}
 		rows = append(rows, []string{p.Broker, p.Group, p.Topic, fmt.Sprint(p.Partition), p.Offset, p.Moved.UTC().Format(time.RFC3339), next})
 	}
 	var text strings.Builder
