@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/position"
 )
 
-// adopt gives every partition a position, and returns a survey with these. Only one without a leader may stay without.
+// adopt gives every partition with a leader a position, flags those that need a decision, and returns a survey with the result.
 func (m *member) adopt(ctx context.Context) (*survey, error) {
 	for {
 		s, err := m.survey(ctx)
@@ -22,14 +22,13 @@ func (m *member) adopt(ctx context.Context) (*survey, error) {
 			return nil, err
 		}
 		pl.retire()
+		pl.flagUndecided()
 		err = pl.apply(ctx)
 		switch {
 		case errors.Is(err, position.ErrElsewhere): // another instance does the same
 			backoff.Sleep(ctx, yieldFor)
 		case err != nil, len(pl.moves) == 0:
 			return s, err
-		default:
-			return s, m.readPositions(ctx, s)
 		}
 	}
 }
@@ -40,6 +39,7 @@ func (pl *plan) create(ctx context.Context) error {
 	for p, c := range pl.commits {
 		if _, ok := pl.positions[p]; !ok {
 			claimed[p] = c.offset
+			pl.due = append(pl.due, p)
 		}
 	}
 	if err := pl.verify(ctx, claimed); err != nil {
@@ -63,7 +63,9 @@ func (pl *plan) create(ctx context.Context) error {
 			if pl.unstored[p] {
 				suspect[p] = at.offset
 			}
-			pl.moves = append(pl.moves, pl.m.creation(p, at, origin{first: at.offset, partitions: original}))
+			creation := pl.m.creation(p, at, origin{first: at.offset, partitions: original})
+			creation.Asked = pl.began // an older receiver may own the partition
+			pl.moves = append(pl.moves, creation)
 		}
 	}
 	// The database may lack records from before the new position too.

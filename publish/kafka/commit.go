@@ -78,7 +78,7 @@ func isPassing(err error) bool {
 // owesNoCommit reports whether the member is in the group, and has committed all that it owns.
 func (m *member) owesNoCommit() bool {
 	for _, c := range m.cursors {
-		if !c.committed {
+		if !c.committed && c.state != waiting {
 			return false
 		}
 	}

@@ -19,6 +19,7 @@ const (
 	doubted               // the client is at the cursor, but the position may have to change
 	adrift                // the client has left the cursor
 	outside               // the brokers say that the partition does not have the cursor's offset
+	waiting               // the position is undecided, so the member neither fetches nor commits
 )
 
 // A cursor follows one partition that the member owns.
@@ -45,6 +46,9 @@ func placedAt(at point, o origin, trusted bool) *cursor {
 	}
 	return &cursor{state: placed, point: at, origin: o, trusted: trusted}
 }
+
+// needsPlacing reports whether the member has yet to find out where the partition goes on.
+func (c *cursor) needsPlacing() bool { return c.state != placed && c.state != waiting }
 
 // leave notes why the client is no longer at the cursor, if it was.
 func (c *cursor) leave(why state) {
@@ -112,6 +116,9 @@ func (m *member) compare(s *survey) {
 	for p, c := range m.cursors {
 		at, ok := s.positions[p]
 		c.trusted = ok && !at.Stale
+		if c.state == waiting && !at.Waits() {
+			c.state = adrift
+		}
 		if c.state != placed || c.confirmed.After(s.began) {
 			continue
 		}

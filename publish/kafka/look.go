@@ -62,7 +62,7 @@ func (m *member) report(ctx context.Context, s *survey) error {
 	if lag == 0 && anchored < len(s.commits) {
 		lag = -1
 	}
-	m.waiting(ctx, lag, nil)
+	m.waiting(ctx, lag, s.undecided())
 	return nil
 }
 

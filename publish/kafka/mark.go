@@ -21,7 +21,9 @@ const (
 type ack struct {
 	point
 	origin
-	topic topicID
+	// marked says that a source has committed the offset.
+	marked bool
+	topic  topicID
 	// identity names the outbox that has stored the records. It may be empty.
 	identity string
 	// owner is the digest of the instance's name. It is empty unless a position in its database vouches for the offset.
@@ -50,6 +52,7 @@ func parseAck(offset int64, epoch int32, metadata *string) ack {
 		return unmarked
 	}
 	return ack{
+		marked:     true,
 		topic:      topic,
 		point:      point{offset: offset, epoch: epoch, newest: mark.int64(1)},
 		identity:   mark.text(2),

@@ -155,7 +155,7 @@ func (m *member) noteError(topic string, number int32, err error) {
 // needsPlacing reports whether a cursor or a position needs attention. Look is the new survey, if there is one.
 func (m *member) needsPlacing(look *survey) bool {
 	for _, c := range m.cursors {
-		if c.state != placed && time.Since(c.tried) >= placeEvery {
+		if c.needsPlacing() && time.Since(c.tried) >= placeEvery {
 			return true
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -54,8 +55,30 @@ func (pl *plan) offsetAt(ctx context.Context, p partitionOf, timestamp int64) (i
 	if !pl.hasLeader(p) {
 		return 0, p.wrap(errNoLeader)
 	}
-	found, err := pl.m.list(ctx, map[string][]int32{p.topic: {p.number}}, timestamp)
+	if offset, ok := pl.listed[timestamp][p]; ok {
+		return offset, nil
+	}
+	found, err := pl.m.list(ctx, pl.listedWith(p, timestamp), timestamp)
+	if pl.listed == nil {
+		pl.listed = make(map[int64]offsets)
+	}
+	pl.listed[timestamp] = found
 	return found[p], err
+}
+
+// listedWith returns p, and the other partitions for which the plan may need the same timestamp.
+func (pl *plan) listedWith(p partitionOf, timestamp int64) map[string][]int32 {
+	partitions := map[string][]int32{p.topic: {p.number}}
+	common := []int64{oldest, newest, pl.m.source.start, pl.resumeTime()}
+	if !slices.Contains(common, timestamp) {
+		return partitions
+	}
+	for _, other := range pl.due {
+		if other != p && pl.hasLeader(other) {
+			partitions[other.topic] = append(partitions[other.topic], other.number)
+		}
+	}
+	return partitions
 }
 
 // list returns the partitions' offsets for a timestamp, as a reader of committed records sees them.
@@ -88,38 +111,4 @@ func (m *member) list(ctx context.Context, partitions map[string][]int32, timest
 		}
 	}
 	return found, nil
-}
-
-// intactUpTo returns the offset from which a new leader's log differs from the one that led to a point.
-// That is the point's own offset if the leader knows of no difference.
-func (pl *plan) intactUpTo(ctx context.Context, p partitionOf, at point) (int64, error) {
-	cut := pl.m.cursors[p].cut
-	if cut != nil && cut.ConsumedTo == at.offset && cut.ConsumedToEpoch == at.epoch {
-		return cut.ResetTo, nil
-	}
-	if at.epoch < 0 || pl.leaders[p].epoch <= at.epoch {
-		return at.offset, nil
-	}
-	asked := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
-	asked.Partition, asked.LeaderEpoch = p.number, at.epoch
-	request := kmsg.NewPtrOffsetForLeaderEpochRequest()
-	request.ReplicaID = -1 // a consumer
-	request.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: p.topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{asked}}}
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	answer, err := request.RequestWith(ctx, pl.m.kafka)
-	if err != nil {
-		return 0, fmt.Errorf("find the end of a leader epoch: %w", p.wrap(err))
-	}
-	for _, topic := range answer.Topics {
-		for _, epoch := range topic.Partitions {
-			if err := kerr.ErrorForCode(epoch.ErrorCode); err != nil {
-				return 0, fmt.Errorf("find the end of a leader epoch: %w", p.wrap(err))
-			}
-			if epoch.EndOffset >= 0 {
-				return min(epoch.EndOffset, at.offset), nil
-			}
-		}
-	}
-	return at.offset, nil
 }

@@ -13,7 +13,7 @@ import (
 // It leaves out partitions without a leader.
 func (m *member) place(ctx context.Context) error {
 	for _, c := range m.cursors {
-		if c.state != placed {
+		if c.needsPlacing() {
 			c.tried = time.Now()
 		}
 	}
@@ -39,7 +39,7 @@ func (m *member) place(ctx context.Context) error {
 		var moved []partitionOf
 		for p, goal := range goals {
 			before := m.cursors[p]
-			stays := before.state == doubted && before.offset == goal.offset
+			stays := before.state == doubted && goal.state == placed && before.offset == goal.offset
 			if !stays {
 				moved = append(moved, p)
 				pl.logGoal(ctx, p, goal.offset)
@@ -49,13 +49,14 @@ func (m *member) place(ctx context.Context) error {
 			m.cursors[p] = goal
 		}
 		m.seek(moved)
+		m.pauseWaiting(moved)
 		return nil
 	}
 }
 
 // logGoal logs a repair or a rewind, if a partition that goes on at goal has one.
 func (pl *plan) logGoal(ctx context.Context, p partitionOf, goal int64) {
-	if !pl.hasOffset(p) {
+	if !pl.hasOffset(p) || pl.positions[p].Waits() {
 		return
 	}
 	at, group := pl.positions[p].offset, pl.commits[p].offset
@@ -70,14 +71,18 @@ func (pl *plan) logGoal(ctx context.Context, p partitionOf, goal int64) {
 
 // place plans the moves of the cursors that are not placed, and returns their goals.
 func (pl *plan) place(ctx context.Context) (map[partitionOf]*cursor, error) {
-	var due []partitionOf
+	goals := make(map[partitionOf]*cursor)
 	claimed := make(offsets)
 	for p, c := range pl.m.cursors {
 		at, ok := pl.positions[p]
-		if c.state == placed || !ok || !pl.hasLeader(p) {
+		if !c.needsPlacing() || !ok || !pl.hasLeader(p) {
 			continue
 		}
-		due = append(due, p)
+		if at.Waits() {
+			goals[p] = &cursor{state: waiting, point: at.point}
+			continue
+		}
+		pl.due = append(pl.due, p)
 		if at.Stale && !at.Skip && pl.commits[p].offset > at.offset {
 			claimed[p] = pl.commits[p].offset
 		}
@@ -85,8 +90,7 @@ func (pl *plan) place(ctx context.Context) (map[partitionOf]*cursor, error) {
 	if err := pl.verify(ctx, claimed); err != nil {
 		return nil, err
 	}
-	goals := make(map[partitionOf]*cursor)
-	for _, p := range due {
+	for _, p := range pl.due {
 		goal, err := pl.choose(ctx, p)
 		if err != nil {
 			return nil, err

@@ -15,6 +15,11 @@ type plan struct {
 	moves  []position.Move
 	// unstored holds the result of the last call of verify.
 	unstored map[partitionOf]bool
+
+	// due holds the partitions that the plan decides on. It asks the brokers about all of them at once, and keeps the answers.
+	due       []partitionOf
+	listed    map[int64]offsets // by timestamp
+	epochEnds offsets           // for the epochs of the positions
 }
 
 func (pl *plan) lose(l receive.Loss) { pl.losses = append(pl.losses, l) }

@@ -41,6 +41,14 @@ func (d *database) skip() {
 	}
 }
 
+// reread does what `outbox reread` does. No instance may run.
+func (d *database) reread() {
+	for key, p := range d.positions {
+		p.Undecided, p.Reread = false, p.Undecided
+		d.positions[key] = p
+	}
+}
+
 func (d *database) Owner() string { return d.owner }
 
 func (*database) First(position.Key) (position.Position, bool) { return position.Position{}, false }

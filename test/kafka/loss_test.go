@@ -60,6 +60,7 @@ func testPositions(t *testing.T, r reader) {
 		"NewPartition":             newPartition,
 		"NewPartitionWhileRunning": newPartitionWhileRunning,
 		"NewPartitionAtUpgrade":    newPartitionAtUpgrade,
+		"SecondCutover":            secondCutover,
 		"CrashWhileAdopting":       crashWhileAdopting,
 
 		"DurableMirrorResumes":            durably(mirrorResumes),
@@ -71,6 +72,7 @@ func testPositions(t *testing.T, r reader) {
 		"DurableSkipComesBack":            durably(skipComesBack),
 		"DurableRewindIsOvertaken":        durably(rewindIsOvertaken),
 		"DurableToolMovesGroup":           durably(toolMovesGroup),
+		"DurableOnlyOnePartitionWaits":    durably(onlyOnePartitionWaits),
 		"DurableLateCommitIsNoLoss":       durably(lateCommitIsNoLoss),
 		"DurableBrokersGoBack":            durably(brokersGoBack),
 		"DurableCreatedAnewWhileStopped":  durably(createdAnewWhileStopped),

@@ -148,7 +148,7 @@ func crashWhileAdopting(t *trial) {
 	t.lost()
 }
 
-// A tool can rewind the group to before the consumer's start, but cannot move it past the position.
+// A tool can rewind the group to before the consumer's start, but a move past the position needs a decision.
 func toolMovesGroup(t *trial) {
 	t.from = stamp(3)
 	t.send(0, 5)
@@ -158,6 +158,8 @@ func toolMovesGroup(t *trial) {
 	t.readTo(5)
 	t.send(5, 8)
 	t.commit(7, "")
+	t.awaitUndecided()
+	t.db.reread()
 	t.readTo(8)
 	t.stored("1 2 3 4 5 6 7")
 	t.lost()
@@ -381,6 +383,8 @@ func TestSourceTwoClustersFeedOneOutbox(test *testing.T) {
 	other.readTo(2)
 	t.send(5, 7)
 	t.commit(4, "") // only the position leads to record 5
+	t.awaitUndecided()
+	t.db.reread()
 	t.readTo(5)
 	t.stored("0 1 2 3 4 5 6")
 	t.lost()
