@@ -24,8 +24,8 @@ func (r *reader) skip(ctx context.Context, v view, p position.Position) (mark, e
 		return at, err
 	}
 	// The ids do not show where the skip ended. That matters if the consumer has read on since.
-	active, err := r.members(ctx, p.Moved)
-	if !active[r.member] || p.Stale || !at.id.before(v.acknowledged()) {
+	members, err := r.members(ctx)
+	if !members[r.member].After(p.Moved) || p.Stale || !at.id.before(v.acknowledged()) {
 		return v.mark(), err
 	}
 	stored, err := r.tracker.Read(ctx)
@@ -132,9 +132,9 @@ func (r *reader) forgotRun(ctx context.Context, at entryID, past receive.Past) (
 	if knowsStream || r.member == anonymous {
 		return false, nil
 	}
-	members, err := r.members(ctx, past.Recent)
-	active, listed := members[r.member]
-	return listed && !active, err
+	members, err := r.members(ctx)
+	seen, listed := members[r.member]
+	return listed && !seen.After(past.Recent), err
 }
 
 // has reports whether the inbox has an entry.

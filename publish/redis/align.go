@@ -2,6 +2,7 @@ package redis
 
 import (
 	"context"
+	"time"
 
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/receive"
@@ -23,6 +24,7 @@ func (r *reader) align(ctx context.Context) error {
 // tryAlign asks Redis before the database. Instances store before they acknowledge, so their work never looks like a lead.
 func (r *reader) tryAlign(ctx context.Context) error {
 	past := r.memory.Past()
+	r.asked = time.Now()
 	v, err := r.labeledView(ctx)
 	if err != nil {
 		return err
@@ -41,11 +43,19 @@ func (r *reader) tryAlign(ctx context.Context) error {
 	if !v.hasGroup {
 		return r.createGroup(ctx, v, o, past)
 	}
+	p := stored.Positions[r.key]
+	r.waits, err = r.needsDecision(ctx, v, p)
+	switch {
+	case err != nil, r.waits && p.Undecided:
+		return err
+	case r.waits:
+		return r.tracker.Move(ctx, p.Stay(true))
+	}
 	at, err := r.place(ctx, v, o, past)
 	if err != nil {
 		return err
 	}
-	err = r.save(ctx, stored.Positions[r.key], at, o.superseded)
+	err = r.save(ctx, p, at, o.superseded)
 	if err != nil {
 		return err
 	}
@@ -66,6 +76,9 @@ func (r *reader) tryAlign(ctx context.Context) error {
 // place returns where the position belongs, and reports the losses on the way there.
 func (r *reader) place(ctx context.Context, v view, o origin, past receive.Past) (at mark, err error) {
 	at = markOf(o.Position)
+	if o.Reread {
+		at.reread = v.delivered
+	}
 	if o.Skip {
 		at, err = r.skip(ctx, v, o.Position)
 		if err != nil || at.id == v.delivered {
@@ -127,7 +140,7 @@ func (r *reader) followBack(ctx context.Context, at mark) (mark, error) {
 
 // save moves a position to a mark, unless that would change nothing. It also deletes the superseded positions.
 func (r *reader) save(ctx context.Context, p position.Position, to mark, superseded []position.Position) error {
-	if binding(p) && markOf(p) == to {
+	if binding(p) && !p.Undecided && markOf(p) == to {
 		return nil
 	}
 	moves := []position.Move{r.move(p.Offset, to)}

@@ -135,17 +135,17 @@ func (g *group) recount(ctx context.Context, v view) error {
 	return g.overlook(err)
 }
 
-// members returns the names of the group's consumers, and whether each has used the group since a time.
-func (g *group) members(ctx context.Context, since time.Time) (map[string]bool, error) {
-	span := time.Since(since).Milliseconds()
+// members returns the names of the group's consumers, and when each has last used the group.
+func (g *group) members(ctx context.Context) (map[string]time.Time, error) {
+	asked := time.Now().Add(-time.Millisecond) // Redis rounds, and a time must not be too late
 	answer, err := send(ctx, g.client, 2, "xinfo", "consumers", g.stream, g.name).Result()
-	active := make(map[string]bool)
+	seen := make(map[string]time.Time)
 	for _, consumer := range list(answer) {
 		info := fields(consumer)
 		name, _ := info["name"].(string)
-		active[name] = number(info["idle"]) < span
+		seen[name] = asked.Add(-time.Duration(number(info["idle"])) * time.Millisecond)
 	}
-	return active, g.overlook(err)
+	return seen, g.overlook(err)
 }
 
 func (g *group) xrange(ctx context.Context, to processor, first, last entryID, count int) *redis.Cmd {

@@ -121,9 +121,9 @@ func (r *reader) checkStranger(ctx context.Context, first *record) error {
 
 // checkMembers reports another consumer that Redis knows by its name. That needs no position, but misses a clone.
 func (r *reader) checkMembers(ctx context.Context, since time.Time) error {
-	members, err := r.members(ctx, since)
-	for name, active := range members {
-		if active && name != r.member && name != anonymous {
+	members, err := r.members(ctx)
+	for name, seen := range members {
+		if seen.After(since) && name != r.member && name != anonymous {
 			return r.memory.Lost(ctx, loss.Shared(r.stream, r.String()))
 		}
 	}

@@ -21,12 +21,14 @@ type mark struct {
 	// peak and peakCount are the id and the count from before a rewind.
 	peak      entryID
 	peakCount int64
+	// reread is the id up to which an operator has told the consumer to read what another program has passed.
+	reread entryID
 }
 
 // markOf returns the mark in a position.
 func markOf(p position.Position) mark {
 	note, _ := url.ParseQuery(p.Note)
-	m := mark{id: parseID(p.Offset), count: parseCount(note.Get("count")), hash: note.Get("entry")}
+	m := mark{id: parseID(p.Offset), count: parseCount(note.Get("count")), hash: note.Get("entry"), reread: parseID(note.Get("reread"))}
 	if note.Has("peak") {
 		m.peak = parseID(note.Get("peak"))
 		m.peakCount = parseCount(note.Get("peakcount"))
@@ -54,6 +56,9 @@ func (m mark) note(server string) string {
 	if m.peak != (entryID{}) {
 		note.Set("peak", m.peak.String())
 		note.Set("peakcount", strconv.FormatInt(m.peakCount, 10))
+	}
+	if m.reread != (entryID{}) {
+		note.Set("reread", m.reread.String())
 	}
 	return note.Encode()
 }

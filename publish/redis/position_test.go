@@ -229,6 +229,7 @@ func TestGroupBeyondTheEndSkipsNothing(t *testing.T) {
 		b.must(t, "xgroup", "setid", orders, numbered.Consumer, 8)
 		d.run(b.source(t, "", orders))()
 		b.add(t, orders, 6, 10, 0)
+		d.wantUndecided(b)
 		d.drain(b, 10)
 		d.expect("1-10")
 	})

@@ -38,6 +38,8 @@ type reader struct {
 	stale   atomic.Bool // a receiver without positions may share the group
 	looked  string      // the position at the last look; only the watcher uses it
 	step    int         // how many entries to ask for at once
+	asked   time.Time   // when the reader last began to align
+	waits   bool        // the position is undecided
 }
 
 // progress is what a reader knows about one incarnation of its stream.
@@ -59,6 +61,9 @@ func (r *reader) run(ctx, link context.Context) error {
 		switch {
 		case inDoubt:
 			err = r.align(link)
+		case r.waits:
+			backoff.Sleep(link, blockFor)
+			err = errInDoubt
 		case r.at.id.before(r.lead):
 			err = r.readAgain(ctx, link)
 		default:

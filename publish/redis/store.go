@@ -124,5 +124,5 @@ func (r *reader) store(ctx context.Context, batch []record, from, to mark) error
 }
 
 func (r *reader) move(from string, to mark) position.Move {
-	return position.Move{Key: r.key, From: from, To: to.id.String(), Note: to.note(r.server)}
+	return position.Move{Key: r.key, From: from, To: to.id.String(), Note: to.note(r.server), Asked: r.asked}
 }

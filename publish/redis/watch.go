@@ -7,6 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -24,35 +25,36 @@ func (c *consumer) watch(ctx context.Context, readers []*reader, sink receive.Si
 			}
 		}
 		since = now
-		waiting, err := c.look(ctx, readers)
+		err := c.look(ctx, readers, sink)
 		if err != nil {
 			return err
 		}
-		sink.Waiting(waiting)
 		if !backoff.Sleep(ctx, lookEvery) {
 			return ctx.Err()
 		}
 	}
 }
 
-// look tells each reader to align whose position has moved or differs from its group. It returns how many entries wait, or unknown.
-func (c *consumer) look(ctx context.Context, readers []*reader) (int64, error) {
+// look tells each reader to align whose position has moved or differs from its group. It tells the sink what waits.
+func (c *consumer) look(ctx context.Context, readers []*reader, sink receive.Sink) error {
 	views := make([]view, len(readers))
 	for i, r := range readers {
 		v, err := r.view(ctx)
 		if err != nil {
-			return 0, r.explain(err)
+			return r.explain(err)
 		}
 		views[i] = v
 	}
 	stored, err := c.tracker.Read(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("redis source: %w", err)
+		return fmt.Errorf("redis source: %w", err)
 	}
 	var total int64
+	var positions []position.Position
 	for i, r := range readers {
 		v := views[i]
 		p := stored.Positions[v.key]
+		positions = append(positions, p)
 		r.stale.Store(p.Stale)
 		moved := p.Offset != r.looked // an idle reader must follow the position, to notice when it goes back
 		r.looked = p.Offset
@@ -61,7 +63,7 @@ func (c *consumer) look(ctx context.Context, readers []*reader) (int64, error) {
 		}
 		n, err := r.waiting(ctx, v, p)
 		if err != nil {
-			return 0, r.explain(err)
+			return r.explain(err)
 		}
 		if n == unknown || total == unknown {
 			total = unknown
@@ -69,7 +71,9 @@ func (c *consumer) look(ctx context.Context, readers []*reader) (int64, error) {
 			total += n
 		}
 	}
-	return total, nil
+	sink.Warn(track.Undecided(positions...))
+	sink.Waiting(total)
+	return nil
 }
 
 // aligned reports whether [reader.align] would have nothing to do.

@@ -1,0 +1,62 @@
+package redis
+
+import (
+	"context"
+	"regexp"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/position"
+)
+
+// This file tells another program's work from a failover or a restore. All three leave the group ahead of the position.
+
+// skew is how far the clocks of Redis and the receiver may differ.
+const skew = time.Minute
+
+// receiverName matches the consumer names of all receivers.
+var receiverName = regexp.MustCompile("^" + anonymous + "(-[[:alnum:]]{16})?$")
+
+// needsDecision reports whether another program or tool has moved the group past a position, and no operator has said where to go on.
+func (r *reader) needsDecision(ctx context.Context, v view, p position.Position) (bool, error) {
+	at := markOf(p)
+	if p.Offset == "" || p.Stale || !at.id.before(v.delivered) || v.known && at.id == v.last {
+		return false, nil
+	}
+	skipsAll := p.Skip && !v.delivered.isAfter(p.Moved)
+	if skipsAll || p.Reread || at.id.before(at.reread) {
+		return false, nil
+	}
+	if !p.Undecided {
+		moved, err := r.movedByOthers(ctx, v, p)
+		if !moved {
+			return false, err
+		}
+	}
+	if v.pending == 0 {
+		return true, nil
+	}
+	_, allPending, err := r.walk(ctx, at, v.delivered, v.pending)
+	return !allPending, err
+}
+
+// movedByOthers reports whether Redis shows that something else than a receiver has moved the group.
+func (r *reader) movedByOthers(ctx context.Context, v view, p position.Position) (bool, error) {
+	// XGROUP SETID and CREATE erase the group's count. A read does so only after an XDEL.
+	countErased := v.known && v.read == unknown && markOf(p).count != unknown
+	if countErased && v.trimmed(v.deleted) && !p.Skip {
+		return true, nil
+	}
+	members, err := r.members(ctx)
+	var lastRead time.Time // by a receiver
+	for name, seen := range members {
+		isReceiver := name == r.member || receiverName.MatchString(name)
+		if !isReceiver && seen.After(p.Moved) {
+			return true, nil
+		}
+		if isReceiver && seen.After(lastRead) {
+			lastRead = seen
+		}
+	}
+	// A worker may delete its name when it stops. But no receiver has read an entry that is newer than their last read.
+	return !lastRead.IsZero() && v.delivered.isAfter(lastRead.Add(skew)), err
+}
