@@ -18,6 +18,8 @@ import (
 const (
 	ackWait = 5 * time.Second
 	pinTTL  = 3 * time.Second
+
+	priorityGroup = "outbox"
 )
 
 // creatorKey names the metadata that holds the identity of the outbox that has created a durable.
@@ -88,7 +90,7 @@ func (d *durable) create(ctx context.Context, start uint64) error {
 	}
 	if !outdated(d.conn.ConnectedServerVersion()) {
 		cfg.PriorityPolicy = jetstream.PriorityPolicyPinned
-		cfg.PriorityGroups = []string{"outbox"}
+		cfg.PriorityGroups = []string{priorityGroup}
 		cfg.PinnedTTL = pinTTL
 	}
 	if d.creator != "" {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/position"
 )
 
@@ -21,10 +22,14 @@ type view struct {
 func (v view) acked() uint64 { return min(floor(v.ConsumerInfo), v.last) }
 
 // look reads the position, and stores what the durable has passed since. With a sorted batch, it
-// stores that and everything else that the durable has delivered.
+// stores that and everything else that the durable has delivered. It waits while the position is undecided.
 func (r *reader) look(ctx, link context.Context, batch []*message) error {
 	for {
 		v, err := r.locate(link)
+		if err == nil && r.undecided.Load() != nil {
+			backoff.Sleep(link, pullFor)
+			continue
+		}
 		if err == nil {
 			err = r.catchUp(ctx, link, v, batch)
 		}
@@ -47,6 +52,7 @@ func (r *reader) look(ctx, link context.Context, batch []*message) error {
 // locate reads the position, and creates or corrects it if necessary. It asks the server
 // first, so the position covers whatever the consumer's own instances have acknowledged in the view.
 func (r *reader) locate(ctx context.Context) (v view, err error) {
+	r.asked = time.Now()
 	v.ConsumerInfo, err = r.info(ctx)
 	if err != nil {
 		return v, err
@@ -61,6 +67,10 @@ func (r *reader) locate(ctx context.Context) (v view, err error) {
 		return v, err
 	}
 	p, exists := all.Positions[r.key()]
+	if r.needsDecision(v, p) {
+		return v, r.wait(ctx, v, p)
+	}
+	r.undecided.Store(nil)
 	var at mark
 	if exists {
 		at, err = r.correct(ctx, v, p)
@@ -111,6 +121,7 @@ func (r *reader) correct(ctx context.Context, v view, p position.Position) (mark
 		at, err = r.reportCut(ctx, v, at)
 	case p.Stale:
 		at, err = r.refresh(ctx, v, at)
+	case isStopped(p), p.Reread: // the move clears these
 	default:
 		return at, nil
 	}
@@ -230,8 +241,6 @@ func (r *reader) followAtStop(ctx context.Context) {
 	if !r.filtered() || r.astray || !r.presence.unbroken() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
-	defer cancel()
 	stream, err := r.bounds(ctx)
 	if err == nil {
 		_ = r.follow(ctx, ctx, stream.last)

@@ -58,6 +58,13 @@ func (m mark) unseen(info *jetstream.ConsumerInfo) uint64 {
 	return min(minus(info.AckFloor.Stream, m.seq), minus(info.AckFloor.Consumer, m.number))
 }
 
+// matches reports whether a durable's counters are where m has left them. That identifies the durable when its time
+// of creation does not: a single server changes that time if the durable is edited between two restarts.
+func (m mark) matches(info *jetstream.ConsumerInfo) bool {
+	hasDelivered := m.number > 0 && info.Delivered.Consumer >= m.number && info.Delivered.Stream >= m.pulled
+	return hasDelivered && beforeStart(info) < m.seq && m.unseen(info) == 0
+}
+
 // key names the durable's position. Its incarnation is the durable's, because every user may ask for that,
 // and a new stream has a new durable. See [reader.enter] for a new durable in the same stream.
 func (d *durable) key() position.Key {
@@ -68,12 +75,12 @@ func (d *durable) key() position.Key {
 }
 
 // move returns the move of the durable's position from an offset to a mark.
-func (d *durable) move(from string, to mark) position.Move {
-	if d.settings != nil {
-		to.stream = d.settings.Created.UnixNano()
+func (r *reader) move(from string, to mark) position.Move {
+	if r.settings != nil {
+		to.stream = r.settings.Created.UnixNano()
 	}
 	note := fmt.Sprintf(noteFormat, to.number, to.stamp, to.stream, to.pulled, to.peak)
-	return position.Move{Key: d.key(), From: from, To: to.offset(), Note: note}
+	return position.Move{Key: r.key(), From: from, To: to.offset(), Note: note, Asked: r.asked}
 }
 
 // shift returns m at another sequence.

@@ -139,15 +139,19 @@ func (r *reader) enter(ctx context.Context, v view, all position.Snapshot) (at m
 		return at, err
 	}
 	if len(here) == 0 {
-		if err := r.reportReplaced(ctx, others); err != nil {
+		if err := r.reportReplaced(ctx, v, others); err != nil {
 			return at, err
 		}
 	}
+	undecided := false
 	switch {
 	case len(here) > 0 && here[0].Skip:
 		at, err = r.obey(ctx, v, here[0].Position)
 	case len(here) > 0 && !here[0].Stale:
 		at, err = r.inherit(ctx, v, here[0])
+		if err == nil {
+			undecided, err = r.replacedAhead(ctx, v, at)
+		}
 	case len(here)+len(others) == 0 && r.inboxCovers(v):
 		at, err = r.adopt(ctx, v, time.Time{})
 	default:
@@ -157,10 +161,15 @@ func (r *reader) enter(ctx context.Context, v view, all position.Snapshot) (at m
 		return at, err
 	}
 	moves := []position.Move{r.move("", at)}
+	moves[0].Undecided = undecided
 	for _, p := range here {
 		moves = append(moves, position.Move{Key: p.Key, From: p.Offset})
 	}
-	return at, r.tracker.Move(ctx, moves...)
+	err = r.tracker.Move(ctx, moves...)
+	if err == nil && undecided {
+		return at, position.ErrElsewhere // the caller reads the position again
+	}
+	return at, err
 }
 
 // inboxCovers reports whether all that the durable has acknowledged belongs in the inbox: this outbox has
@@ -173,7 +182,11 @@ func (r *reader) inboxCovers(v view) bool {
 
 // inherit returns the mark of an earlier durable, unless an operator has let this one begin before it.
 func (r *reader) inherit(ctx context.Context, v view, earlier namesake) (mark, error) {
-	if r.retains(jetstream.InterestPolicy) && v.last > earlier.at.seq {
+	if earlier.at.matches(v.ConsumerInfo) {
+		return earlier.at, nil
+	}
+	hasAll := v.gone == earlier.at.seq && v.NumPending == minus(v.last, v.gone)
+	if r.retains(jetstream.InterestPolicy) && v.last > earlier.at.seq && !hasAll {
 		err := r.memory.Lost(ctx, receive.Loss{
 			ID: r.lossID("trimmed", earlier.at.seq+1), Topic: r.Stream,
 			Reason: fmt.Sprintf("the %v has vanished for a time, and interest retention keeps no messages without it. %s", r.durable, replayAdvice(earlier.Position)),
@@ -195,12 +208,12 @@ func (r *reader) inherit(ctx context.Context, v view, earlier namesake) (mark, e
 
 // reportReplaced reports a loss if someone has created both the stream and the durable since the consumer last read under their names.
 // It leaves the old position, which a receiver for another broker may still use.
-func (r *reader) reportReplaced(ctx context.Context, others []namesake) error {
+func (r *reader) reportReplaced(ctx context.Context, v view, others []namesake) error {
 	if len(others) == 0 || r.wasMissing || !r.memory.Past().Joined {
 		return nil
 	}
 	last := slices.MaxFunc(others, func(a, b namesake) int { return a.Moved.Compare(b.Moved) })
-	if last.Skip || last.Stale || last.Moved.After(r.created) {
+	if last.Skip || last.Stale || last.Moved.After(r.created) || last.at.matches(v.ConsumerInfo) {
 		return nil
 	}
 	return r.memory.Lost(ctx, receive.Loss{

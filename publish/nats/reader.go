@@ -49,7 +49,10 @@ type reader struct {
 	lateAt int
 	owed   atomic.Uint64 // at most this many acknowledged messages are still to be read again
 
-	looked, checked time.Time
+	// undecided holds the position while it waits for an operator, and otherwise nil.
+	undecided atomic.Pointer[position.Position]
+
+	asked, looked, checked time.Time
 }
 
 func (r *reader) filtered() bool { return r.filters[0] != ">" }
@@ -76,9 +79,20 @@ func (r *reader) run(ctx, link context.Context) error {
 	}
 	r.puller.leave(ctx, batch)
 	if ctx.Err() != nil {
-		r.followAtStop(ctx)
+		r.stop(ctx)
 	}
 	return err
+}
+
+// stop updates the position for the next start. A failure leaves it as a kill would.
+func (r *reader) stop(ctx context.Context) {
+	if r.undecided.Load() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	defer cancel()
+	r.followAtStop(ctx)
+	_ = r.noteStop(ctx)
 }
 
 // take stores and acknowledges a batch, which may be empty. It then looks at the position, if that is due.
@@ -200,12 +214,15 @@ func (r *reader) keepReporting(ctx context.Context) {
 	}
 }
 
-// report tells the sink how many messages wait, and whether the durable is paused.
+// report tells the sink how many messages wait, and whether the position is undecided or the durable is paused.
 func (r *reader) report(info *jetstream.ConsumerInfo) {
-	r.sink.Waiting(int64(info.NumPending+r.owed.Load()) + int64(info.NumAckPending)) //nolint:gosec // no stream has that many messages
-	var paused error
+	var undecided, paused error
+	if p := r.undecided.Load(); p != nil {
+		undecided = track.Undecided(*p)
+	}
 	if info.Paused {
 		paused = fmt.Errorf("nats source: the %v is paused for another %v: resume it (nats consumer resume)", r.durable, info.PauseRemaining.Round(time.Second))
 	}
-	r.sink.Warn(paused)
+	r.sink.Warn(errors.Join(undecided, paused))
+	r.sink.Waiting(int64(info.NumPending+r.owed.Load()) + int64(info.NumAckPending)) //nolint:gosec // no stream has that many messages
 }

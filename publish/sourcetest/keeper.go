@@ -65,7 +65,7 @@ func (k *keeper) commit(moves []position.Move, store func()) error {
 			delete(k.first, move.Key)
 			continue
 		}
-		m.positions[move.Key] = position.Position{Key: move.Key, Offset: move.To, Note: move.Note, Moved: time.Now()}
+		m.positions[move.Key] = position.Position{Key: move.Key, Offset: move.To, Note: move.Note, Undecided: move.Undecided, Moved: time.Now()}
 		k.learn(move.Key)
 	}
 	store()
@@ -78,6 +78,9 @@ func (k *keeper) check(moves []position.Move) error {
 	for _, move := range moves {
 		if len(move.Note) > maxNote {
 			m.t.Errorf("the note of a position has %d bytes, want at most %d", len(move.Note), maxNote)
+		}
+		if move.From == "" && move.Asked.IsZero() {
+			m.t.Errorf("a new position does not say when the broker was asked, so a rolling upgrade can report a false loss")
 		}
 		if m.positions[move.Key].Offset != move.From {
 			return position.ErrElsewhere

@@ -145,7 +145,7 @@ func (r *reading) create(ctx context.Context, key position.Key) error {
 	case r.log.acked > 0:
 		to = strconv.Itoa(r.log.first)
 	}
-	return r.tracker.Move(ctx, position.Move{Key: key, To: to})
+	return r.tracker.Move(ctx, position.Move{Key: key, To: to, Asked: time.Now()})
 }
 
 // name returns what the source tells the broker about itself.

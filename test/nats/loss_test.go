@@ -40,22 +40,25 @@ func trim(ctx context.Context, js jetstream.JetStream, name string, keep int64) 
 	return nil
 }
 
+// checkOnDisk fails unless a kill would keep the durable's position.
+func checkOnDisk(ctx context.Context, b *natstest.Server, js jetstream.JetStream, stream, durable string) error {
+	c, err := js.Consumer(ctx, stream, durable)
+	if err != nil {
+		return err
+	}
+	// The state begins with two bytes and the ack floor.
+	state, err := os.ReadFile(filepath.Join(b.StreamFolder(stream), "obs", durable, "o.dat"))
+	floor := c.CachedInfo().AckFloor
+	if want := binary.AppendUvarint(binary.AppendUvarint(nil, floor.Consumer), floor.Stream); len(state) < 2 || !strings.HasPrefix(string(state[2:]), string(want)) {
+		return errors.Join(err, errors.New("the durable's position is not on disk"))
+	}
+	return nil
+}
+
 // cutBack is a power failure after which a stream has only its first messages, and the durable keeps its position.
 func cutBack(ctx context.Context, b *natstest.Server, js jetstream.JetStream, stream, durable string, keep int) error {
 	folder := b.StreamFolder(stream)
-	err := await.Poll(ctx, func(ctx context.Context) error {
-		c, err := js.Consumer(ctx, stream, durable)
-		if err != nil {
-			return err
-		}
-		// The state begins with two bytes and the ack floor.
-		state, err := os.ReadFile(filepath.Join(folder, "obs", durable, "o.dat"))
-		floor := c.CachedInfo().AckFloor
-		if want := binary.AppendUvarint(binary.AppendUvarint(nil, floor.Consumer), floor.Stream); len(state) < 2 || !strings.HasPrefix(string(state[2:]), string(want)) {
-			return errors.Join(err, errors.New("the durable's position is not on disk"))
-		}
-		return nil
-	})
+	err := await.Poll(ctx, func(ctx context.Context) error { return checkOnDisk(ctx, b, js, stream, durable) })
 	if err != nil {
 		return err
 	}

@@ -235,6 +235,7 @@ func TestOperatorReplacesTheDurable(t *testing.T) {
 			s.catchUp(m, source, 5)
 			s.send(5, 0)
 			s.replaceDurable(9)
+			s.wantUndecided(m, source)
 			s.catchUp(m, source, 1)
 			s.awaitIntact(m)
 			if len(m.positions) != 1 {

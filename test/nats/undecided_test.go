@@ -1,0 +1,144 @@
+package nats_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/testing/cutovertest"
+	"github.com/outbox-suite/outbox/internal/testing/numbered"
+	"github.com/outbox-suite/outbox/publish/nats"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/test/internal/natstest"
+)
+
+// work reads and acknowledges all waiting messages, as another program does.
+func (s *shop) work() {
+	c, err := s.js.Consumer(s.t.Context(), s.name, numbered.Consumer)
+	s.must(err)
+	s.awaitInfo("the worker", func(i *jetstream.ConsumerInfo) bool {
+		batch, err := c.FetchNoWait(100)
+		s.must(err)
+		for m := range batch.Messages() {
+			s.must(m.DoubleAck(s.t.Context()))
+		}
+		return i.NumAckPending == 0 && i.NumPending == 0 && i.Delivered.Stream == uint64(s.sent)
+	})
+}
+
+// wantUndecided runs a source, which must flag its position before it connects. It then does what `outbox reread` does.
+func (s *shop) wantUndecided(m *memory, source receive.Source) {
+	s.t.Helper()
+	s.connect(m, source)()
+	m.edit(func(p *position.Position) {
+		if !p.Undecided {
+			s.t.Fatalf("the position %+v is not undecided", p)
+		}
+		p.Undecided, p.Reread = false, true
+	})
+}
+
+func TestSecondCutover(t *testing.T) {
+	t.Parallel()
+	b := natstest.New(t, natstest.Config{})
+	for name, pass := range map[string]func(*shop){
+		"Worker": (*shop).work,
+		"Tool":   func(s *shop) { s.replaceDurable(6) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cutovertest.Run(t, func(t *testing.T) cutovertest.Group {
+				t.Helper()
+				s := newShop(t, b.Address, jetstream.StreamConfig{})
+				s.durable(jetstream.ConsumerConfig{})
+				return cutovertest.Group{
+					Name: numbered.Consumer, Topic: s.name,
+					Source: func() receive.Source { return s.source(nats.SourceConfig{}) },
+					Send:   func(int) { s.send(1, 0) },
+					Pass:   func(int) { pass(s) },
+				}
+			})
+		})
+	}
+}
+
+func TestUsersOwnDurable(t *testing.T) {
+	t.Parallel()
+	b := natstest.New(t, natstest.Config{})
+	run := func(name string, retention jetstream.RetentionPolicy, test func(*shop, *memory, receive.Source)) {
+		t.Run(name, func(t *testing.T) {
+			s, m := newShop(t, b.Address, jetstream.StreamConfig{Retention: retention}), newMemory()
+			s.durable(jetstream.ConsumerConfig{})
+			source := s.source(nats.SourceConfig{})
+			s.catchUp(m, source, 2)
+			test(s, m, source)
+			s.wantNoLoss(m)
+		})
+	}
+	run("RestoreRepairsItself", jetstream.LimitsPolicy, func(s *shop, m *memory, source receive.Source) {
+		stop := s.connect(m, source)
+		restore := m.backUp()
+		s.send(2, 0)
+		s.awaitAll()
+		restore()
+		stop()
+		s.connect(m, source)
+		s.awaitIntact(m)
+	})
+	run("WorkerWithANewDurable", jetstream.LimitsPolicy, func(s *shop, m *memory, source receive.Source) {
+		s.replaceDurable(3)
+		s.send(2, 0)
+		s.work()
+		s.wantUndecided(m, source)
+	})
+	run("WorkerAfterASkip", jetstream.LimitsPolicy, func(s *shop, m *memory, source receive.Source) {
+		m.skip()
+		s.send(2, 0)
+		s.work()
+		s.wantUndecided(m, source)
+	})
+	run("WorkerOnAWorkQueue", jetstream.WorkQueuePolicy, func(s *shop, m *memory, source receive.Source) {
+		s.send(2, 0)
+		s.work()
+		s.wantUndecided(m, source)
+	})
+}
+
+// A single server changes the time of creation of whatever is edited between two restarts.
+func TestEditBetweenRestartsIsNoLoss(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		read       int
+		editStream bool
+	}{"Durable": {read: 5}, "UnusedDurable": {}, "StreamAndDurable": {read: 5, editStream: true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := natstest.New(t, natstest.Config{})
+			s, m := newShop(t, b.Address, jetstream.StreamConfig{Retention: jetstream.InterestPolicy}), newMemory()
+			config := s.durable(jetstream.ConsumerConfig{FilterSubjects: []string{s.name + ".a", s.name + ".b"}}).CachedInfo().Config
+			restart := func() {
+				s.must(b.Kill(t.Context()))
+				s.must(b.Start(t.Context()))
+				s.js = natstest.Connect(t, b.Address)
+			}
+			s.catchUp(m, s.filtered(), test.read)
+			if test.read > 0 {
+				eventually(t, "the disk", func(ctx context.Context) error { return checkOnDisk(ctx, b, s.js, s.name, numbered.Consumer) })
+			}
+			restart()
+			config.MaxAckPending++
+			_, err := s.js.UpdateConsumer(t.Context(), s.name, config)
+			s.must(err)
+			if test.editStream {
+				s.trim(1000)
+			}
+			restart()
+			s.send(5, 0)
+			s.junk("other", test.read)
+			s.connect(m, s.filtered())
+			s.awaitIntact(m)
+		})
+	}
+}
