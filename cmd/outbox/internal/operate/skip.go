@@ -38,7 +38,7 @@ This command lets them go on at their own position, so they handle the messages 
 between. If the other program has handled those too, their effects happen twice: use
 skip instead. The receivers may keep running.` + scope.ChangeHelp,
 	Examples: `
-  outbox reread --prefix billing --topic orders --reason 'a console consumer used the group'`,
+  outbox reread --prefix billing --topic orders --reason 'reset by mistake'`,
 	FlagGroups: []cli.FlagGroup{{Title: "Reread flags", Names: "topic all dry-run"}},
 	Setup:      decision((*outbox.Operator).Reread, "the receivers go on at these offsets; start them if they are stopped"),
 }
