@@ -278,7 +278,7 @@ func TestConnectionsAreKept(t *testing.T) {
 	}
 }
 
-func TestFailingLookStopsNothing(t *testing.T) {
+func TestFailingLookKeepsTheLastAnswer(t *testing.T) {
 	for _, takes := range []time.Duration{0, time.Hour} {
 		bubble.Test(t, func(t *testing.T) {
 			defer time.Sleep(2 * time.Hour) // for the requests that were given up
@@ -297,7 +297,7 @@ func TestFailingLookStopsNothing(t *testing.T) {
 				rule  func(request) answer
 				class string
 			}{
-				{failing, "accepted"},
+				{failing, "unavailable"}, // there is no answer yet
 				{on("list", answer{200, "{}"}), "backpressure"},
 				{failing, "unavailable"},
 				{nil, "accepted"},

@@ -6,7 +6,7 @@
 // # What SNS does not promise
 //
 // SNS keeps nothing for later subscribers. The publisher therefore treats a topic without a confirmed subscription as
-// missing. It looks every 30 seconds, and warns if it cannot. It cannot see that SNS drops a
+// missing. It looks every 30 seconds, and warns if it may not. It cannot see that SNS drops a
 // message because of a filter policy, a deleted queue, or a queue whose policy refuses SNS.
 //
 // # The SDK's configuration

@@ -1,7 +1,7 @@
 // Package audience checks that a topic has a subscription, for a broker that would otherwise accept a message and drop it.
 //
 // A look at the subscriptions may fail or hang while publishing works. The last answer then holds. A topic that has
-// never had an answer waits a few seconds for one, and is then published to with a warning.
+// never had an answer waits for one.
 package audience
 
 import (
@@ -17,8 +17,7 @@ import (
 const (
 	// doubtFor is the time between two looks at a topic that is not known to have a subscription.
 	doubtFor = time.Second
-	// patience is how long failed looks keep a new topic's messages back. briefWait is the wait for an answer that would only confirm the last.
-	patience  = 3 * time.Second
+	// briefWait is the wait for an answer that would only confirm the last.
 	briefWait = time.Second
 	// lookTimeout bounds a look, which outlives the calls that wait for it.
 	lookTimeout = 10 * time.Second
@@ -53,8 +52,7 @@ type Topics struct {
 }
 
 type topic struct {
-	since  time.Time // of its first look
-	known  Answer    // the last answer other than Unknown
+	known  Answer // the last answer other than Unknown
 	last   Answer
 	err    error     // goes with last
 	until  time.Time // when the next look is due
@@ -68,13 +66,7 @@ type look struct {
 }
 
 // passes reports whether the topic's messages may be sent.
-func (t *topic) passes() bool {
-	if t.known == Unknown {
-		looked := !t.until.IsZero() // the first look may only be slow
-		return looked && time.Since(t.since) >= patience
-	}
-	return t.known != Unheard
-}
+func (t *topic) passes() bool { return t.known == Heard || t.known == Hidden }
 
 // Check returns nil if a topic's messages may be sent. Otherwise it returns the error that
 // came with Unheard, that of ctx, or one that is [relay.Unavailable].
@@ -111,17 +103,14 @@ func (ts *Topics) lookIfDue(ctx context.Context, name string) (*topic, *look) {
 		if ts.topics == nil || len(ts.topics) >= maxTopics {
 			ts.topics = make(map[string]*topic)
 		}
-		t = &topic{since: time.Now()}
+		t = new(topic)
 		ts.topics[name] = t
 	}
 	if t.look != nil || time.Now().Before(t.until) {
 		return t, t.look
 	}
-	wait := patience
-	switch {
-	case t.until.IsZero(): // a first look that is only slow must not fail messages
-		wait = lookTimeout
-	case t.passes():
+	wait := lookTimeout // a look that is only slow must not fail messages
+	if t.passes() {
 		wait = briefWait
 	}
 	t.last, t.err = Unknown, errNoAnswer
@@ -143,7 +132,7 @@ func (ts *Topics) run(ctx context.Context, name string, t *topic) {
 		t.known = answer
 	}
 	t.until = time.Now().Add(doubtFor)
-	if t.known == Heard || t.known == Hidden {
+	if t.passes() {
 		t.until = time.Now().Add(ts.Trust)
 	}
 	close(t.look.done)
@@ -155,6 +144,6 @@ func (ts *Topics) Forget(name string) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	if t := ts.topics[name]; t != nil {
-		ts.topics[name] = &topic{since: time.Now(), warned: t.warned}
+		ts.topics[name] = &topic{warned: t.warned}
 	}
 }
