@@ -10,8 +10,7 @@
 // prefix cloudEvents_, and its payload is one data section. [Decode] restores the message.
 //
 // The message-id is the message's id, with a suffix for a replay. Service Bus drops duplicates by it, if the
-// entity detects them. Artemis drops none, because the publisher does not set _AMQ_DUPL_ID: Artemis can remember
-// that id for a message that it refuses, and then accepts and drops the retry.
+// entity detects them. Artemis drops them only with Config.DuplicateID.
 //
 // The group-id is the key. Service Bus calls it the session id. A key that is empty, has more than 128 bytes or has
 // a control character becomes "sha256-" and its hash in hex. A message without a key has its id there.
@@ -71,6 +70,9 @@ type Config struct {
 	// Properties names the message headers that also set the property of the same name: correlation_id, reply_to,
 	// reply_to_group_id, subject or content_encoding. Default: none.
 	Properties []string
+	// DuplicateID also sends the message-id as _AMQ_DUPL_ID, so that Artemis drops duplicates. That can lose a message:
+	// Artemis may remember the id of one that it refuses, and then accepts and drops the retry. Default: false.
+	DuplicateID bool
 }
 
 // Publisher publishes to an AMQP 1.0 broker. It is safe for concurrent use. It leaves ordering to the relay.

@@ -77,6 +77,9 @@ func (p *Publisher) encode(m *relay.Message) (*amqp.Message, error) {
 			out.ApplicationProperties[h.Name] = h.Value
 		}
 	}
+	if p.cfg.DuplicateID {
+		out.ApplicationProperties["_AMQ_DUPL_ID"] = out.Properties.MessageID
+	}
 	if err := properties.Set(out.Properties, p.cfg.Properties, m.Headers); err != nil {
 		return nil, err
 	}

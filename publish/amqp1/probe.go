@@ -11,7 +11,7 @@ import (
 )
 
 // Probe logs in and names the broker. AMQP does not show a sender the broker's settings, so Probe warns
-// only of Config.Multicast. On Service Bus it does not check the token, which is for one queue or topic.
+// only of Config.Multicast and Config.DuplicateID. On Service Bus it does not check the token, which is for one queue or topic.
 func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	p.mu.Lock()
 	c := p.acquire()
@@ -28,6 +28,10 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	if p.cfg.Multicast && c.isArtemis() {
 		found.Warnings = []string{"Artemis accepts and drops a message whose multicast address has no queue: " +
 			"create the queues first, or set send-to-dla-on-no-route and a dead-letter-address"}
+	}
+	if p.cfg.DuplicateID && c.isArtemis() {
+		found.Warnings = append(found.Warnings, "Artemis can drop the retry of a message that it has refused: "+
+			"give consumers an inbox, and turn off duplicate_id (Config.DuplicateID)")
 	}
 	return found, nil
 }

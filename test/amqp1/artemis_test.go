@@ -171,6 +171,7 @@ func TestArtemis(t *testing.T) {
 	t.Run("Forbidden", a.forbidden)
 	t.Run("Keys", a.keys)
 	t.Run("Headers", a.headers)
+	t.Run("DuplicateID", a.duplicateID)
 	t.Run("Sizes", a.sizes)
 	t.Run("Probe", a.probe)
 }
@@ -341,6 +342,19 @@ func (a artemis) headers(t *testing.T) {
 		if got := m.ApplicationProperties; got["X-Tenant"] != "acme" || got["JMSXGroupID"] != nil {
 			t.Errorf("the properties are %v", got)
 		}
+	}
+}
+
+func (a artemis) duplicateID(t *testing.T) {
+	p := connect(t, a.Address, amqp1.Config{DuplicateID: true})
+	m := messages(a.queue(t, "topic"), 1)[0]
+	accept(t, p, m)
+	accept(t, p, m)
+	m.Replay++
+	accept(t, p, m)
+	a.holds(t, m.Topic, 2)
+	if found, err := p.Probe(t.Context()); err != nil || len(found.Warnings) != 1 {
+		t.Errorf("Probe = %+v, %v, want a warning", found, err)
 	}
 }
 

@@ -18,7 +18,7 @@ also amqp1s://; accepted when the broker says so`},
 
 var amqp1Names = optionNames{
 	connection: "ca cert key password_file sasl vhost",
-	publisher:  "address missing_grace multicast plain_headers prefix properties",
+	publisher:  "address duplicate_id missing_grace multicast plain_headers prefix properties",
 }
 
 // openAMQP1 returns an AMQP 1.0 publisher. docs/publishers/amqp1.md lists the options.
@@ -29,6 +29,7 @@ func openAMQP1(b *brokerURL, source string) (relay.Publisher, error) {
 	}
 	cfg, options := amqp1Config(b, source), amqp.ConnOptions{TLSConfig: b.tlsUnless("amqp1"), SASLType: amqp1Login(b)}
 	cfg.Multicast = b.boolean("multicast", false)
+	cfg.DuplicateID = b.boolean("duplicate_id", false)
 	if b.has("vhost") {
 		options.HostName = "vhost:" + b.options["vhost"]
 	}

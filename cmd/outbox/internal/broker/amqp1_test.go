@@ -27,6 +27,7 @@ func TestAMQP1OptionsAreRefused(t *testing.T) {
 		"amqp1://h,,g":                              "server 2",
 		"amqp1://h?exchange=a":                      "is unknown",
 		"amqp1://h?address=a&prefix=b":              "exclude each other",
+		"amqp1://h?duplicate_id=hunter2":            "give true or false",
 		"amqp1://h?multicast=hunter2":               "give true or false",
 		"amqp1://h?sasl=hunter2":                    "use plain or external",
 		"amqp1s://h?sasl=external":                  "needs a client certificate",
