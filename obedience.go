@@ -23,7 +23,8 @@ type Obedience struct {
 	// Changed is the time since the last change.
 	Changed time.Duration
 	// NoDestination lists the relays that ignore a control by destination, because they cannot tell where their messages go.
-	// Either a wrapper hides their router, or relay.Config.Destination is not set. They follow the other controls.
+	// Either a wrapper hides their router, or relay.Config.Destination is not set. They follow the other controls,
+	// so they can be pending too.
 	NoDestination []string
 }
 
@@ -52,13 +53,16 @@ func (o *Outbox) obedience(ctx context.Context) (ob Obedience, some bool, err er
 	}
 	byDestination := slices.ContainsFunc(rules, func(r control.Rule) bool { return r.Destination != "" && r.InForce(now) })
 	for _, owner := range slices.Sorted(maps.Keys(holds)) {
-		switch f, ok := followers[owner]; {
-		case !ok:
+		f, ok := followers[owner]
+		if !ok {
 			ob.Unaware = append(ob.Unaware, owner)
-		case f.NoDestination && byDestination:
+			continue
+		}
+		if f.NoDestination && byDestination {
 			ob.Unaware = append(ob.Unaware, owner)
 			ob.NoDestination = append(ob.NoDestination, owner)
-		case f.Stamp != state.Stamp() && (holds[owner] || !f.Sleeps):
+		}
+		if f.Stamp != state.Stamp() && (holds[owner] || !f.Sleeps) {
 			ob.Pending = append(ob.Pending, owner)
 		}
 	}

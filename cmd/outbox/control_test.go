@@ -224,6 +224,40 @@ func TestShelvedMessagesNeedRelay(t *testing.T) {
 	await.True(t, "health, once a pause covers the message", func() bool { return s.Run(nil, "health").Code == cli.ExitOK })
 }
 
+func TestRelayWithoutDestinationConfirmsOtherControls(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.OK("", "pause", "--destination", "bank")
+	o := boxOf(s)
+	roster, _ := dialect.As[dialect.Roster](o.Store())
+	if err := roster.Announce(t.Context(), o.DB(), "plain", time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	c, _ := dialect.As[dialect.Controller](o.Store())
+	confirm := func(stamp int64) {
+		if err := control.Confirm(t.Context(), c, nil, o.DB(), "plain", control.Follower{Stamp: stamp, NoDestination: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for line, want := range map[string]int{
+		"pause --topic orders":      cli.ExitOK,
+		"resume --destination mail": cli.ExitOK,
+		"pause --destination shop":  cli.ExitFailed,
+	} {
+		confirm(0)
+		command := s.Go(strings.Fields(line + " --wait --max-wait 1h")...)
+		command.Logs(`waiting for relay "plain"`)
+		execSQL(s, `UPDATE outbox_control SET value = json_set(value, '$.changed', '2020-01-01T00:00:00Z') WHERE kind = 'rule'`)
+		state, err := control.Read(t.Context(), c, o.DB())
+		if err != nil {
+			t.Fatal(err)
+		}
+		confirm(state.Stamp())
+		if r := command.Wait(); r.Code != want || !strings.Contains(r.Err, "cannot tell where messages go") {
+			t.Errorf("%s: got %+v, want exit code %d and a word about the relay", line, r, want)
+		}
+	}
+}
+
 // The test plays a relay of an older release, and then one that hangs.
 func TestRelayThatDoesNotObey(t *testing.T) {
 	s := cmdtest.Migrated(t)

@@ -130,7 +130,9 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 	lines, warnings := c.describe(a, now.List), []string{}
 	switch {
 	case c.wait:
-		now.Obedience, err = awaitRelays(ctx, p, o, at, c.maxWait)
+		inForce := slices.ContainsFunc(now.List, func(one outbox.Control) bool { return one.Scope == c.Scope })
+		byDestination := inForce && c.Destination != ""
+		now.Obedience, err = awaitRelays(ctx, p, o, at, c.maxWait, byDestination)
 		if err == nil {
 			line := "all running relays obey"
 			if !control.HasRelay(ctx, o.Store(), o.DB()) {
@@ -140,9 +142,9 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 		}
 	case len(now.List) > 0:
 		now.Obedience, err = obedience(ctx, o, at)
-		if len(now.Unaware) > 0 {
-			warnings = append(warnings, statusreport.WillNotObey(now.Obedience))
-		}
+	}
+	if err == nil && len(now.Unaware) > 0 {
+		warnings = append(warnings, statusreport.WillNotObey(now.Obedience))
 	}
 	if !a.lifted {
 		warnings = append(warnings, statusreport.Doubts(ctx, o.Outbox, c.Scope)...)

@@ -35,8 +35,9 @@ func obedience(ctx context.Context, o *database.Opened, changed time.Time) (outb
 }
 
 // awaitRelays waits until all relays obey, and returns an error if they do not within most of the change. It
-// still takes a look if a shop's other outboxes have used up that time.
-func awaitRelays(ctx context.Context, p *cli.Process, o *database.Opened, changed time.Time, most time.Duration) (outbox.Obedience, error) {
+// still takes a look if a shop's other outboxes have used up that time. A relay that knows no
+// destination obeys unless the change has set a control by destination.
+func awaitRelays(ctx context.Context, p *cli.Process, o *database.Opened, changed time.Time, most time.Duration, byDestination bool) (outbox.Obedience, error) {
 	ob, err := o.Obedience(ctx)
 	if err != nil {
 		return ob, err
@@ -54,7 +55,7 @@ func awaitRelays(ctx context.Context, p *cli.Process, o *database.Opened, change
 	switch {
 	case err != nil && (ctx.Err() != nil || bounded.Err() == nil):
 		return ob, fmt.Errorf("the wait for the relays has ended: %w", err)
-	case len(ob.Unaware) > 0:
+	case len(ob.Unaware) > len(ob.NoDestination), byDestination && len(ob.NoDestination) > 0:
 		return ob, errors.New(address(o, statusreport.WillNotObey(ob)))
 	case len(ob.Pending) > 0:
 		return ob, fmt.Errorf("%s did not confirm it within %v: see the log, or run this again with a longer --max-wait", statusreport.Relays(ob.Pending), most)
