@@ -124,7 +124,7 @@ func (p *Page) confirm(w http.ResponseWriter, r *http.Request) error {
 	if name == outbox.ActionEdit { // it begins with a form
 		return errNotFound
 	}
-	q, err := queryOf(r, a.fields...)
+	q, err := parseQuery(r.URL.RawQuery, a.fields)
 	if err != nil {
 		return err
 	}

@@ -14,10 +14,20 @@ import (
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
-// queryOf returns the fields of r's query that are filled in. It refuses whatever the page would otherwise drop: a
-// broken query, a field that is not among the known ones, and a second value of any field but id and state.
+// queryOf is like [parseQuery] for a page that changes nothing. It ignores unknown fields, which links and proxies may add.
 func queryOf(r *http.Request, known ...string) (url.Values, error) {
-	given, err := url.ParseQuery(r.URL.RawQuery)
+	pairs := slices.DeleteFunc(strings.Split(r.URL.RawQuery, "&"), func(pair string) bool {
+		name, _, _ := strings.Cut(pair, "=")
+		name, _ = url.QueryUnescape(name) // a broken name is unknown
+		return !slices.Contains(known, strings.TrimPrefix(name, escapedPrefix))
+	})
+	return parseQuery(strings.Join(pairs, "&"), known)
+}
+
+// parseQuery returns the fields that are filled in. It refuses a broken query and an unknown field,
+// since an action that drops a filter would take too many messages.
+func parseQuery(query string, known []string) (url.Values, error) {
+	given, err := url.ParseQuery(query)
 	if err != nil {
 		return nil, unreadable("address", "Use the page's forms, or write ; as %3B and % as %25.")
 	}
@@ -27,6 +37,9 @@ func queryOf(r *http.Request, known ...string) (url.Values, error) {
 		for _, value := range values {
 			if escaped {
 				value = unescapeLines.Replace(value)
+			}
+			if name == "id" || name == "limit" {
+				value = strings.TrimSpace(value)
 			}
 			if value != "" {
 				q.Add(name, value)
@@ -38,26 +51,32 @@ func queryOf(r *http.Request, known ...string) (url.Values, error) {
 			title := "The field " + strconv.Quote(text.Clip(name, 40)) + " does not apply here"
 			return nil, failure{http.StatusBadRequest, title, "Leave it out. This page takes " + strings.Join(known, ", ") + "."}
 		}
-		if err := checkField(name, q[name]); err != nil {
+		q[name], err = valuesOf(name, q[name])
+		if err != nil {
 			return nil, err
 		}
 	}
 	return q, nil
 }
 
-func checkField(name string, values []string) error {
+// valuesOf checks a field's values, and returns those that count.
+func valuesOf(name string, values []string) ([]string, error) {
+	values = slices.Compact(values)
 	isList := name == "id" || name == "state"
+	selects := slices.Contains([]string{"key", "topic", "type", "destination", "error", "name"}, name)
 	isCheckbox := slices.Contains([]string{"all", "emptykey", "exact", "off"}, name)
-	value := values[0]
+	saysNo := slices.Contains([]string{"0", "f", "false", "n", "no", "off"}, strings.ToLower(values[0]))
 	switch {
-	case len(values) > 1 && !isList:
-		return failure{http.StatusBadRequest, "The field " + strconv.Quote(name) + " is repeated", "Give it once."}
-	case isCheckbox && !slices.Contains([]string{"1", "on", "true", "yes"}, value):
-		return unreadable("field "+strconv.Quote(name), "Give 1, or leave it out.")
-	case !isText(value):
-		return unreadable(name, "It has characters that Enqueue does not allow. Select by another field.")
+	case selects && len(values) > 1:
+		return nil, failure{http.StatusBadRequest, "The field " + strconv.Quote(name) + " is repeated", "Give it once."}
+	case isCheckbox && saysNo: // any value would check it
+		return nil, unreadable("field "+strconv.Quote(name), "Give 1, or leave it out.")
+	case !isText(values[0]):
+		return nil, unreadable(name, "It has characters that Enqueue does not allow. Select by another field.")
+	case isList:
+		return values, nil
 	}
-	return nil
+	return values[:1], nil
 }
 
 func isText(s string) bool { return utf8.ValidString(s) && !strings.ContainsRune(s, 0) }

@@ -3,7 +3,6 @@ package ui
 import (
 	"html/template"
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -29,7 +28,7 @@ type search struct {
 	fields url.Values
 }
 
-// searchOf parses the result of [queryOf]. It accepts the given states.
+// searchOf parses the result of [parseQuery]. It accepts the given states.
 func searchOf(q url.Values, states []string) (s search, err error) {
 	s.fields = maps.Clone(q)
 	for _, name := range []string{"all", "limit", "in", "after"} { // these narrow no list
@@ -39,8 +38,9 @@ func searchOf(q url.Values, states []string) (s search, err error) {
 		All: q.Has("all"), States: q["state"], Key: q.Get("key"), EmptyKey: q.Has("emptykey"),
 		Topic: q.Get("topic"), Type: q.Get("type"), Error: q.Get("error"), ExactError: q.Has("exact"),
 	}
-	if s.Key != "" && s.EmptyKey {
-		return s, failure{http.StatusBadRequest, "Both a key and the empty key are selected", "Choose one of them."}
+	if s.Key != "" { // the form's box stays checked while an operator types a key
+		s.EmptyKey = false
+		s.fields.Del("emptykey")
 	}
 	for _, state := range s.States {
 		if !slices.Contains(states, state) {
@@ -54,7 +54,7 @@ func searchOf(q url.Values, states []string) (s search, err error) {
 		}
 	}
 	if q.Has("limit") {
-		s.limit, err = strconv.Atoi(strings.TrimSpace(q.Get("limit")))
+		s.limit, err = strconv.Atoi(q.Get("limit"))
 		if err != nil || s.limit < 1 {
 			return s, unreadable("limit", "Give a number above 0, or nothing for all.")
 		}

@@ -43,21 +43,26 @@ func (c client) selects(path string, want int) {
 	}
 }
 
-func TestNoFieldIsDropped(t *testing.T) {
+func TestMisleadingQueryIsRefused(t *testing.T) {
 	c := client{t, uitest.NewShop(t, ui.Config{Token: token}, ui.Member{Name: "a", Outbox: uitest.NewBox(t, 1)}), "jo"}
-	paths := []string{"/?name=a&name=b", "/?state=ok&state=late", "/?topic=a", "/find?key=a&topic=b"}
+	paths := []string{"/?name=a&name=b", "/?state=ok&state=late"}
 	for _, page := range []string{"parked", "act/requeue", "act/discard", "act/replay"} {
 		for _, query := range []string{
-			"topic=a&topic=b", "key=a&key=b", "type=u", "error=a&error=b", "error=a&escaped-error=b", "key=a&emptykey=1", "tpoic=a", "destination=d",
-			"topic=a;b", "topic=%zz", "id=,", "all=0", "exact=false", "error=%00", "enqueued-since=0s", "enqueued-since=2030-01-31+15:04:05",
+			"topic=a&topic=b", "key=a&key=b", "type=u", "error=a&error=b", "error=a&escaped-error=b",
+			"topic=a;b", "topic=%zz", "id=,", "emptykey=No", "exact=false", "error=%00", "enqueued-since=0s", "enqueued-since=2030-01-31+15:04:05",
 		} {
 			paths = append(paths, "/outboxes/a/"+page+"?type=t&"+query)
 		}
 	}
+	for _, action := range []string{"requeue", "discard", "replay"} {
+		for _, query := range []string{"tpoic=a", "destination=d", "all=0"} {
+			paths = append(paths, "/outboxes/a/act/"+action+"?type=t&"+query)
+		}
+	}
 	for _, path := range []string{
 		"act/replay?since=2100-01-31T15:04:05Z", "act/replay?since=2020-02-01T00:00:00Z&until=2020-01-01T00:00:00Z",
-		"parked?since=1h", "parked?limit=1", "act/discard?all=1&since=1h", "act/requeue?all=1&until=1h", "act/replay?all=1&older=1h",
-		"act/discard?all=1&after=3", "find?key=a&key=b", "find?key=a&state=dead", "audit?who=jo",
+		"act/discard?all=1&since=1h", "act/requeue?all=1&until=1h", "act/replay?all=1&older=1h",
+		"act/discard?all=1&after=3", "find?key=a&key=b",
 		"act/pause?topic=a&topic=b", "act/pause?topic=a&key=k", "act/pause?topic=a&off=1", "act/pace?topic=a&rate=5&off=1",
 	} {
 		paths = append(paths, "/outboxes/a/"+path)
@@ -66,6 +71,25 @@ func TestNoFieldIsDropped(t *testing.T) {
 		if status, _, _ := c.ask(http.MethodGet, path, ""); status != http.StatusBadRequest {
 			t.Errorf("%s: status %d, want 400", path, status)
 		}
+	}
+}
+
+func TestHarmlessQueryIsAccepted(t *testing.T) {
+	box := uitest.NewBox(t, 1)
+	uitest.Put(t, box, message("a"), message("b"), message("c"))
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	c := client{t, uitest.NewShop(t, ui.Config{Token: token}, ui.Member{Name: "a", Outbox: box}), "jo"}
+	for _, extra := range []string{"utm_source=alert", "zoom=50%", "key=a", "emptykey=1", "id=+", "all=1&limit=5"} {
+		c.selects("/outboxes/a/parked?key=a&"+extra, 1)
+	}
+	for path, want := range map[string]string{
+		"/?state=ok&state=ok&_=1":                       "All outboxes",
+		"/outboxes/a/audit?_=1":                         "Audit",
+		"/outboxes/a/find?key=a&state=held&topic=t":     "Found 1 message",
+		"/outboxes/a/act/discard?all=True&limit=+":      "Discard 3 messages?",
+		"/outboxes/a/act/discard?all=1&limit=2&limit=9": "Discard 2 messages?",
+	} {
+		c.sees(c.get(path), want)
 	}
 }
 
