@@ -51,6 +51,12 @@ func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) (
 	if f.IsEmpty() {
 		f.All = true
 	}
+	// Since and Until bound only done messages. Alone they are refused, because the list would have everything.
+	unbounded := f
+	unbounded.Since, unbounded.Until = 0, 0
+	if !unbounded.IsEmpty() {
+		f = unbounded
+	}
 	d, err := f.forWaiting(false)
 	err = cmp.Or(err, o.supports(d))
 	if err != nil {

@@ -32,7 +32,8 @@ type Filter struct {
 	// Discard also takes Ready, and includes it by default when IDs is set.
 	States []string
 	// Since and Until select done messages that were settled less than Since ago and at least
-	// Until ago, by the database's clock. Zero means no bound. Parked, Requeue and Discard refuse them.
+	// Until ago, by the database's clock. Zero means no bound. Requeue and Discard refuse them.
+	// Parked ignores them beside another field, and refuses them alone.
 	Since, Until time.Duration
 	// OlderThan selects the ready and parked messages that were enqueued at least this long ago, by the
 	// database's clock. Zero means no bound.

@@ -14,7 +14,8 @@ import (
 // A new flag of these commands fails this test until it refuses a second value, or is named here.
 func TestRepeatedFilterIsRefused(t *testing.T) {
 	s := cmdtest.Migrated(t)
-	settings := strings.Fields("dsn schema prefix config by reason timeout lanes rate for max-wait max-payload")
+	settings := strings.Fields("dsn schema prefix config by reason timeout lanes rate for max-wait max-payload " +
+		"since until enqueued-since older-than done limit after before resume")
 	lists := strings.Fields("id state outbox")
 	for name := range strings.FieldsSeq("parked find requeue discard replay purge erase skip audit positions status pause resume pace expire") {
 		c, _ := program.Find(name)
@@ -24,12 +25,8 @@ func TestRepeatedFilterIsRefused(t *testing.T) {
 			if argument == "" || f.Name == "payload-file" || slices.Contains(settings, f.Name) || slices.Contains(lists, f.Name) {
 				return
 			}
-			unit := "h"
-			if argument == "number" || argument == "pos" {
-				unit = ""
-			}
 			option := "--" + f.Name
-			said := s.Fails(cli.ExitUsage, "", []string{name, option, "4711" + unit, option + "=4712" + unit}, option+" is given twice")
+			said := s.Fails(cli.ExitUsage, "", []string{name, option, "4711", option + "=4712"}, option+" is given twice")
 			hides(t, said, "471")
 		})
 	}
@@ -45,10 +42,36 @@ func TestRepeatedFilterIsRefused(t *testing.T) {
 	}
 }
 
+func TestOverriddenOrNeedlessFlagChangesNothing(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a", "b", "c", "d", "e", "f")
+	ageAll(s)
+	s.OK("", "discard", "--state", "ready", "--limit", "3")
+	const discard, replay = "discard --state any --dry-run", "replay --state discarded --dry-run"
+	for _, c := range []struct{ command, extra, rest string }{
+		{discard, "--limit 1", "--limit 2"},
+		{discard, "--older-than 48h", "--older-than 2100-01-31T15:04:05Z"},
+		{discard, "--older-than 2020-01-31T15:04:05Z", "--older-than 1h"},
+		{discard, "--enqueued-since 1h", "--enqueued-since 2020-01-31T15:04:05Z"},
+		{replay, "--since 1ns", "--since 24h"},
+		{replay, "--until 2020-01-31T15:04:05Z", "--until 24h"},
+		{"purge", "--older-than 0", "--older-than 72h"},
+		{"parked", "--after 1", "--after 2"},
+		{"audit", "--before 9", "--before 1"},
+		{"find", "--limit 1", someID},
+		{"schema", "--from 6", "--engine postgres --grants"},
+	} {
+		want := s.Run(nil, strings.Fields(c.command+" "+c.rest)...)
+		got := s.Run(nil, strings.Fields(c.command+" "+c.extra+" "+c.rest)...)
+		if got.Code == cli.ExitUsage || got.Code != want.Code || got.Out != want.Out {
+			t.Errorf("%v: got exit code %d and %.80q, want %d and %.80q", c, got.Code, got.Out, want.Code, want.Out)
+		}
+	}
+}
+
 func TestUnusedFilterIsRefused(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	for line, want := range map[string]string{
-		"find --limit 1 " + someID:                     "limit is not for ids",
 		"find --key k --error e":                       "are for --state expired",
 		"find --key k --exact-error=":                  "are for --state expired",
 		"find --enqueued-since 1h " + someID:           "are for --state expired",
@@ -64,7 +87,6 @@ func TestUnusedFilterIsRefused(t *testing.T) {
 		"parked --state ready":                         "are not listed",
 		"find --key k --type t":                        "are for --state expired",
 		"show " + someID + " 1" + someID[1:]:           "give --id once",
-		"schema --engine postgres --grants --from 6":   "leave out --from",
 	} {
 		s.Says(cli.ExitUsage, line, want)
 	}

@@ -112,8 +112,11 @@ func testSelectionFilters(f *Fixture) {
 		f.Is("discard of "+filter.String(), f.number(box.Discardable(ctx, filter, 0)), len(want))
 	}
 	f.Is("enqueued before the third", f.number(box.Discardable(ctx, outbox.Filter{EnqueuedBefore: all[2].CreatedAt}, 0)), 2)
-	_, err = box.Parked(ctx, outbox.Filter{Topic: "v", Since: time.Hour}, 0, 10)
-	f.Is("a list refuses Since", errors.Is(err, outbox.ErrInvalid), true)
+	listed, err := box.Parked(ctx, outbox.Filter{All: true, Since: 2 * time.Hour, Until: time.Hour}, 0, 10)
+	f.OK(err)
+	f.Is("a list ignores Since and Until", len(listed), len(all))
+	_, err = box.Parked(ctx, outbox.Filter{Since: time.Hour}, 0, 10)
+	f.Is("a list refuses Since alone", errors.Is(err, outbox.ErrInvalid), true)
 
 	f.Is("discarded", f.number(box.Discard(ctx, outbox.Filter{All: true}, 0)), len(all))
 	for want, filter := range filters {

@@ -5,14 +5,9 @@ import (
 	"slices"
 )
 
-// selecting lists the flags that take one value and choose what a command acts on. Package flag would keep
-// only the last of two values. Flags such as --dsn are settings instead: scripts override them by repeating them.
-var selecting = []string{
-	"key", "topic", "type", "destination", "error", "exact-error", "payload-file", // messages
-	"since", "until", "enqueued-since", "older-than", "done", // times
-	"limit", "after", "before", "resume", // parts of a list
-	"scenario", "only",
-}
+// selecting lists the flags whose second value reads as "and this one too", although package flag would drop the first.
+// Limits, times and settings are not among them: scripts override those by repeating them.
+var selecting = []string{"key", "topic", "type", "destination", "error", "exact-error", "payload-file"}
 
 // recorded is a flag that remembers the different values that it was given.
 type recorded struct {

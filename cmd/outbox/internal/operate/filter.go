@@ -113,6 +113,7 @@ func (f *filterFlags) states(fs *flag.FlagSet, usage string, states ...string) {
 func (f *filterFlags) olderThan(fs *flag.FlagSet) {
 	age := aboveZero(&f.OlderThan, "leave the flag out to select any age")
 	fs.Func("older-than", "messages that were enqueued before that `time`: 1h or '2026-01-31 15:34:05+00'", func(s string) error {
+		f.OlderThan, f.EnqueuedBefore = 0, time.Time{} // the last value wins, in either form
 		if !strings.Contains(s, ":") {
 			return age(s)
 		}

@@ -79,8 +79,6 @@ receivers has sent a report.` + scope.Help,
 				return cli.Usagef("filters by topic, type, error and time are for --state expired or discarded: add it, or see `outbox parked`")
 			case byKey && byID:
 				return cli.Usagef("give one --key, or ids")
-			case byID && cli.Given(fs, "limit"):
-				return cli.Usagef("limit is not for ids: leave it out")
 			case *limit < 0:
 				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
 			case byState:

@@ -56,8 +56,6 @@ table of done messages.`,
 			switch {
 			case *routines && (*grants || *from != 0 || *partition):
 				return cli.Usagef("routines are a step of their own: leave out --grants, --from and --partition-done")
-			case *grants && *from != 0:
-				return cli.Usagef("grants cover all versions: leave out --from")
 			case *tool != "" && !slices.Contains(sqlroutine.Tools, *tool):
 				return cli.Usagef("tool is %q: use %s, or leave it out for the engine's own client and for tools that read its scripts", *tool, strings.Join(sqlroutine.Tools, ", "))
 			case *tool != "" && (*grants || *asJSON && !*routines):
