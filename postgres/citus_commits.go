@@ -107,7 +107,7 @@ func (in *inspector) lateCommits(ctx context.Context, on querier) error {
 	}
 	var late int
 	_, err = query1(ctx, on, []any{&late}, in.store.sql.lateCommits, shards, sqlstore.Micros(secondPhaseWait))
-	if serverError(err).Code == "42501" { // insufficient_privilege
+	if isDenied(err) {
 		return nil // the server hides its locks from this role, and a producer can do without them
 	}
 	if late > 0 {

@@ -42,7 +42,7 @@ func (s *store) guardCounters(ctx context.Context, db dialect.DB) error {
 	}
 	for _, c := range countersToGuard(sqlstore.Newest) {
 		_, err := s.migrating(ctx, db, func(tx *sql.Tx) (bool, error) { return true, s.guard(ctx, tx, c) })
-		if serverError(err).Code == "42501" { // insufficient_privilege
+		if isDenied(err) {
 			return nil // Inspect warns until the owner migrates
 		}
 		if err != nil {

@@ -71,7 +71,7 @@ func (s *store) raiseCounters(ctx context.Context, db dialect.DB) error {
 			}
 			return true, s.raise(ctx, tx, c, r.harmful() && c.column == "seq")
 		})
-		if !r.harmful() && serverError(err).Code == "42501" { // insufficient_privilege
+		if !r.harmful() && isDenied(err) {
 			continue // the counter does no harm, so the table's owner can repair it later
 		}
 		if err != nil {

@@ -138,6 +138,9 @@ func (*store) OverLimit(err error) bool {
 // isFull reports whether the server, the database or the role has no connection left.
 func isFull(err error) bool { return serverError(err).Code == "53300" } // too_many_connections
 
+// isDenied reports whether the role lacks a privilege.
+func isDenied(err error) bool { return err != nil && serverError(err).Code == "42501" } // insufficient_privilege
+
 // deniedError is a lack of privileges that counts as a missing table.
 type deniedError struct{ error }
 
@@ -145,7 +148,7 @@ func (e deniedError) Unwrap() error { return e.error }
 
 // deniedIsMissing gives a lack of privileges the class [dialect.Missing].
 func deniedIsMissing(err error) error {
-	if err != nil && serverError(err).Code == "42501" { // insufficient_privilege
+	if isDenied(err) {
 		return deniedError{err}
 	}
 	return err
@@ -181,7 +184,8 @@ func hint(err error) error {
 	case "26000", "42P05": // invalid_sql_statement_name, duplicate_prepared_statement
 		return hintError{err, "a pooler between here and the server mixes up prepared statements: " +
 			"add default_query_exec_mode=exec to the DSN, or binary_parameters=yes for lib/pq"}
-	case "42501": // insufficient_privilege
+	}
+	if isDenied(err) {
 		return hintError{err, "`outbox schema --grants` prints what each role needs"}
 	}
 	return err

@@ -27,7 +27,7 @@ func (s *store) Repairs() optional.Repairs {
 			return "WITH source (" + columns + ") AS MATERIALIZED (" + query + ") SELECT " + columns + " FROM source" + keepErrorCodeSQL
 		},
 		Held:   func(insert func(columns, values string) error) error { return insert("state", "'held'") },
-		Denied: func(err error) bool { return serverError(err).Code == "42501" }, // insufficient_privilege
+		Denied: isDenied,
 	}
 }
 

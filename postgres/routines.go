@@ -121,7 +121,7 @@ func (s *store) alterRoutines(ctx context.Context, db dialect.DB, do func(*sql.T
 }
 
 func routineRemedy(err error) string {
-	if serverError(err).Code == "42501" { // insufficient_privilege
+	if isDenied(err) {
 		return "run `outbox migrate` as a role with CREATE on the schema and USAGE on the language plpgsql, or let one run the output of `outbox schema --routines`; " +
 			"only their owner may replace them"
 	}
