@@ -33,6 +33,24 @@ var forCitus = strings.NewReplacer(
 	serverSQL, "0", // there are no floors
 )
 
+// citusStatements holds the SQL that only Citus gets. Each field is named after its constant.
+type citusStatements struct {
+	citusArchive, citusFence, citusLockDue      string
+	citusCopyDue, citusDeleteDue, citusRenumber string
+	preparedWriters, lateCommits, onTablesNode  string
+	citusReplay                                 sqlstore.Filtered
+}
+
+func renderCitus(t dialect.Tables) citusStatements {
+	x := func(text string) string { return statement(text, t) }
+	return citusStatements{
+		citusArchive: x(citusArchiveSQL), citusFence: x(citusFenceSQL), citusLockDue: x(citusLockDueSQL),
+		citusCopyDue: x(citusCopyDueSQL), citusDeleteDue: x(citusDeleteDueSQL), citusRenumber: x(citusRenumberSQL),
+		preparedWriters: x(preparedWritersSQL), lateCommits: x(lateCommitsSQL), onTablesNode: x(onTablesNodeSQL),
+		citusReplay: sqlstore.Split(citusReplaySQL, x),
+	}
+}
+
 // keepErrorCodeSQL ends an INSERT ... SELECT. Without it, Citus would copy the rows in, and drop the SQLSTATE of an error.
 const keepErrorCodeSQL = `
 RETURNING 1`
@@ -50,14 +68,14 @@ WITH gone AS (
 )` + keepPublishedSQL + keepErrorCodeSQL
 
 // archiveOnCitus moves the delivered rows of the fenced lanes to done.
-func (s *store) archiveOnCitus(ctx context.Context, tx *sql.Tx, lanes []dialect.Delivered, fenced []int) error {
+func (v *variant) archiveOnCitus(ctx context.Context, tx *sql.Tx, lanes []dialect.Delivered, fenced []int) error {
 	lanes = slices.DeleteFunc(slices.Clone(lanes), func(d dialect.Delivered) bool {
 		return len(d.Rows) == 0 || !slices.Contains(fenced, d.Lane)
 	})
 	if len(lanes) == 0 {
 		return nil
 	}
-	return run(ctx, tx, s.sql.citusArchive, rowArgs(lanes)...)
+	return run(ctx, tx, v.extra.citusArchive, rowArgs(lanes)...)
 }
 
 const citusFenceSQL = `
@@ -88,20 +106,20 @@ SELECT lane, nextval(pg_get_serial_sequence($3::text, 'seq')::regclass),
 FROM due WHERE (id = ANY ($2::text[]::uuid[])) IS NOT TRUE ORDER BY available_at, pos`
 
 // surfaceOnCitus does the work of surfaceSQL.
-func (s *store) surfaceOnCitus(ctx context.Context, tx *sql.Tx, lease dialect.Lease, limit int) (moved int, held bool, err error) {
-	held, err = query1(ctx, tx, []any{new(int)}, s.sql.citusFence, lease.Lane, lease.Owner, lease.Epoch)
+func (s *store) surfaceOnCitus(ctx context.Context, tx *sql.Tx, v *variant, lease dialect.Lease, limit int) (moved int, held bool, err error) {
+	held, err = query1(ctx, tx, []any{new(int)}, v.extra.citusFence, lease.Lane, lease.Owner, lease.Epoch)
 	if !held {
 		return 0, false, err
 	}
-	due, err := query(ctx, tx, sqlstore.One[int64], s.sql.citusLockDue, lease.Lane, limit)
+	due, err := query(ctx, tx, sqlstore.One[int64], v.extra.citusLockDue, lease.Lane, limit)
 	if err != nil || len(due) == 0 {
 		return 0, true, err
 	}
-	copied, err := query(ctx, tx, sqlstore.One[string], s.sql.citusCopyDue, due)
+	copied, err := query(ctx, tx, sqlstore.One[string], v.extra.citusCopyDue, due)
 	if err != nil {
 		return 0, false, err
 	}
-	err = run(ctx, tx, s.sql.citusDeleteDue, due, copied, s.name("{ready}"), sqlstore.SurfacedTwice)
+	err = run(ctx, tx, v.extra.citusDeleteDue, due, copied, s.name("{ready}"), sqlstore.SurfacedTwice)
 	return len(copied), true, err
 }
 
@@ -110,12 +128,12 @@ func (s *store) surfaceOnCitus(ctx context.Context, tx *sql.Tx, lease dialect.Le
 const citusReplaySQL = replayBatchSQL + insertReplaySQL
 
 // replayOnCitus copies one batch of a replay.
-func (s *store) replayOnCitus(ctx context.Context, db dialect.DB, f *sqlstore.Where, from dialect.Cursor, limit int) (replayed, error) {
+func (s *store) replayOnCitus(ctx context.Context, db dialect.DB, v *variant, f *sqlstore.Where, from dialect.Cursor, limit int) (replayed, error) {
 	batch, err := s.replayBatch(ctx, db, s.sql.replayable, f, from, limit)
 	if err != nil {
 		return batch, err
 	}
-	n, err := exec(ctx, s.on(db), s.sql.citusReplay.Numbered(f, "$", 5), replayArgs(f, from, limit)...)
+	n, err := exec(ctx, s.on(db), v.extra.citusReplay.Numbered(f, "$", 5), replayArgs(f, from, limit)...)
 	batch.messages = int(n)
 	return batch, err
 }

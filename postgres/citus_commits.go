@@ -49,7 +49,7 @@ func (s *store) inCommitOrder(ctx context.Context, db dialect.DB, lanes []int, r
 	if !v.citus {
 		return read(v.sql)
 	}
-	newest, err := s.awaitSecondPhases(ctx, db, lanes)
+	newest, err := v.awaitSecondPhases(ctx, s.on(db), lanes)
 	if err != nil || newest == 0 {
 		return nil, err
 	}
@@ -58,8 +58,8 @@ func (s *store) inCommitOrder(ctx context.Context, db dialect.DB, lanes []int, r
 }
 
 // awaitSecondPhases returns the highest seq that is safe to read in the lanes, or 0 if they are empty.
-func (s *store) awaitSecondPhases(ctx context.Context, db dialect.DB, lanes []int) (int64, error) {
-	newest, awaited, err := s.preparedWriters(ctx, db, lanes)
+func (v *variant) awaitSecondPhases(ctx context.Context, on querier, lanes []int) (int64, error) {
+	newest, awaited, err := v.preparedWriters(ctx, on, lanes)
 	if err != nil {
 		return 0, err
 	}
@@ -70,7 +70,7 @@ func (s *store) awaitSecondPhases(ctx context.Context, db dialect.DB, lanes []in
 		if !backoff.Sleep(ctx, wait) {
 			return 0, ctx.Err()
 		}
-		seq, writers, err := s.preparedWriters(ctx, db, lanes)
+		seq, writers, err := v.preparedWriters(ctx, on, lanes)
 		if err != nil || seq == 0 {
 			return 0, err
 		}
@@ -79,9 +79,9 @@ func (s *store) awaitSecondPhases(ctx context.Context, db dialect.DB, lanes []in
 	return newest, nil
 }
 
-func (s *store) preparedWriters(ctx context.Context, db dialect.DB, lanes []int) (newest int64, ids []string, err error) {
+func (v *variant) preparedWriters(ctx context.Context, on querier, lanes []int) (newest int64, ids []string, err error) {
 	var list string
-	_, err = query1(ctx, s.on(db), []any{&newest, &list}, s.sql.preparedWriters, laneArray(lanes))
+	_, err = query1(ctx, on, []any{&newest, &list}, v.extra.preparedWriters, laneArray(lanes))
 	return newest, strings.Fields(list), err
 }
 
@@ -106,7 +106,7 @@ func (in *inspector) lateCommits(ctx context.Context, on querier) error {
 		return err
 	}
 	var late int
-	_, err = query1(ctx, on, []any{&late}, in.store.sql.lateCommits, shards, sqlstore.Micros(secondPhaseWait))
+	_, err = query1(ctx, on, []any{&late}, in.variant.extra.lateCommits, shards, sqlstore.Micros(secondPhaseWait))
 	if isDenied(err) {
 		return nil // the server hides its locks from this role, and a producer can do without them
 	}

@@ -159,7 +159,7 @@ func (in *inspector) sequenceRights(ctx context.Context, on querier) error {
 // a write, and on the worker for a read.
 func (in *inspector) clocks(ctx context.Context, on querier) error {
 	here := in.store.sql.clock
-	there := here + in.store.sql.onTablesNode
+	there := here + in.variant.extra.onTablesNode
 	var times [3]time.Time
 	for i, text := range []string{here, there, here} {
 		if _, err := query1(ctx, on, []any{sqlstore.Time(&times[i])}, text); err != nil {

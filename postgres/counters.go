@@ -115,7 +115,7 @@ func (s *store) renumber(ctx context.Context, tx *sql.Tx, r reading) (highest in
 		return 0, err
 	}
 	if v.citus {
-		return r.last + r.highest(), run(ctx, tx, s.sql.citusRenumber, r.last, r.highest())
+		return r.last + r.highest(), run(ctx, tx, v.extra.citusRenumber, r.last, r.highest())
 	}
 	generated := s.name("ALTER TABLE {ready} ALTER seq SET GENERATED ")
 	if err := run(ctx, tx, generated+"BY DEFAULT"); err != nil {

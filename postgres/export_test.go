@@ -21,7 +21,7 @@ func Rendered(s dialect.Store) string {
 	return l.String()
 }
 
-// RenderedForCitus returns the statements that forCitus changes.
+// RenderedForCitus returns the statements that forCitus changes, and those that only Citus gets.
 func RenderedForCitus(s dialect.Store) string {
 	store, l := s.(*store), new(peek.Listing)
 	plain := maps.Collect(store.texts(store.sql))
@@ -30,19 +30,22 @@ func RenderedForCitus(s dialect.Store) string {
 			l.Add(name, text)
 		}
 	}
+	for name, text := range store.texts(renderCitus(store.tables)) {
+		l.Add(name, text)
+	}
 	return l.String()
 }
 
-// texts yields the statements by name. Those with a filter get every condition.
-func (s *store) texts(q statements) iter.Seq2[string, string] {
+// texts yields the statements of the struct q by name. Those with a filter get every condition.
+func (s *store) texts(q any) iter.Seq2[string, string] {
 	all := peek.EveryCondition(1)
-	v, plain := reflect.ValueOf(q), reflect.ValueOf(render(dialect.Tables{Prefix: "outbox", Lanes: 1}, unchanged))
+	v := reflect.ValueOf(q)
 	text := func(i int, name string) string {
 		if v.Field(i).Kind() == reflect.String {
 			return v.Field(i).String()
 		}
 		filtered := sqlstore.Filtered{Head: v.Field(i).Field(0).String(), Tail: v.Field(i).Field(1).String()}
-		whole := plain.Field(i).Field(0).String() + plain.Field(i).Field(1).String()
+		whole := filtered.Head + filtered.Tail
 		own := 0
 		for strings.Contains(whole, fmt.Sprint("$", own+1)) {
 			own++

@@ -121,7 +121,7 @@ func (s *store) Replay(ctx context.Context, db dialect.DB, filter dialect.Filter
 			return replayed{}, err
 		}
 		if v.citus {
-			return s.replayOnCitus(ctx, db, f, from, limit)
+			return s.replayOnCitus(ctx, db, v, f, from, limit)
 		}
 		return s.replayBatch(ctx, db, s.sql.replay, f, from, limit)
 	})

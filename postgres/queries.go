@@ -1356,12 +1356,6 @@ type statements struct {
 	sequence, counter, rowSecurity, foreignKeys string
 	parked, requeueLanes, requeue, discardLanes sqlstore.Filtered
 	discard, findReady, replay, replayable      sqlstore.Filtered
-
-	// Only Citus gets these.
-	citusArchive, citusFence, citusLockDue      string
-	citusCopyDue, citusDeleteDue, citusRenumber string
-	preparedWriters, lateCommits, onTablesNode  string
-	citusReplay                                 sqlstore.Filtered
 }
 
 // render fills the table names into all statements, after adapt has changed them for a variant.
@@ -1402,9 +1396,5 @@ func render(t dialect.Tables, adapt *strings.Replacer) statements {
 		sequence: x(sequenceSQL), counter: x(counterSQL), rowSecurity: x(rowSecuritySQL), foreignKeys: x(foreignKeysSQL),
 		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), requeue: f(requeueSQL), discardLanes: f(discardLanesSQL),
 		discard: f(discardSQL), findReady: f(findReadySQL), discardReady: x(discardReadySQL), replay: f(replaySQL), replayable: f(replayableSQL),
-		citusArchive: x(citusArchiveSQL), citusFence: x(citusFenceSQL), citusLockDue: x(citusLockDueSQL),
-		citusCopyDue: x(citusCopyDueSQL), citusDeleteDue: x(citusDeleteDueSQL), citusRenumber: x(citusRenumberSQL),
-		preparedWriters: x(preparedWritersSQL), lateCommits: x(lateCommitsSQL), onTablesNode: x(onTablesNodeSQL),
-		citusReplay: f(citusReplaySQL),
 	}
 }

@@ -151,7 +151,7 @@ func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duratio
 		settled, err = byIndex(ctx, s.on(db), f.text, f.args...)
 	} else {
 		_, err = inTx(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
-			settled, err = s.fenceIn(ctx, tx, f)
+			settled, err = v.fenceIn(ctx, tx, f)
 			if err != nil {
 				return false, err
 			}

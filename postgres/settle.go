@@ -30,7 +30,7 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 		return len(lanes) > 0 && err == nil, err
 	}
 	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		fenced, err := s.fenceIn(ctx, tx, f)
+		fenced, err := v.fenceIn(ctx, tx, f)
 		if err != nil || len(fenced) == 0 {
 			return false, err
 		}
@@ -57,7 +57,7 @@ type fence struct {
 func (f fence) isOneStatement() bool { return len(f.apart) == 0 }
 
 // fenceIn runs a fence at the start of tx, and returns the lanes that passed it.
-func (s *store) fenceIn(ctx context.Context, tx *sql.Tx, f fence) ([]int, error) {
+func (v *variant) fenceIn(ctx context.Context, tx *sql.Tx, f fence) ([]int, error) {
 	if err := run(ctx, tx, noScanSQL); err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (s *store) fenceIn(ctx context.Context, tx *sql.Tx, f fence) ([]int, error)
 	if err != nil || f.isOneStatement() {
 		return fenced, err
 	}
-	return fenced, s.archiveOnCitus(ctx, tx, f.apart, fenced)
+	return fenced, v.archiveOnCitus(ctx, tx, f.apart, fenced)
 }
 
 // laneFence returns the fence of Settle.

@@ -24,7 +24,7 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 			return false, err
 		}
 		if v.citus {
-			moved, held, err = s.surfaceOnCitus(ctx, tx, lease, limit)
+			moved, held, err = s.surfaceOnCitus(ctx, tx, v, lease, limit)
 			return held, err
 		}
 		_, err = query1(ctx, tx, []any{&moved, &held}, s.sql.surface,

@@ -10,6 +10,8 @@ import (
 // store.sql. A statement that runs in a caller's transaction must suit all, because the store cannot ask the server first.
 type variant struct {
 	sql *statements
+	// extra is empty except on Citus.
+	extra citusStatements
 	// citus reports whether the database has the Citus extension. It does not depend on where the tables are, so they
 	// can be distributed while programs run.
 	citus    bool
@@ -54,6 +56,7 @@ func (s *store) detect(ctx context.Context, on querier) (*variant, error) {
 		return old, nil
 	case v.citus:
 		v.sql = new(render(s.tables, forCitus))
+		v.extra = renderCitus(s.tables)
 	case v.relative.found():
 		v.sql = new(render(s.tables, withoutFloors))
 	}
@@ -70,5 +73,5 @@ func (s *store) set(ctx context.Context, tx *sql.Tx, settings string) error {
 	if err != nil || !v.citus {
 		return err
 	}
-	return run(ctx, tx, settings+s.sql.onTablesNode)
+	return run(ctx, tx, settings+v.extra.onTablesNode)
 }

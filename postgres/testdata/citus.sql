@@ -443,3 +443,106 @@ WITH gone AS (
     FROM gone ORDER BY seq, pos
 RETURNING key_hash
 
+-- citusArchive --
+WITH gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[])))
+      AND ((lane, seq, id) IN (SELECT unnest($1::int[]), unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
+    RETURNING *
+)
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
+    FROM gone ORDER BY seq
+RETURNING 1
+
+-- citusFence --
+SELECT lane FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint FOR UPDATE
+
+-- citusLockDue --
+SELECT p.pos FROM "Odd ""x"""."order_parked" AS p
+WHERE p.lane = $1::int AND p.state = 'scheduled' AND p.available_at <= statement_timestamp()
+ORDER BY p.available_at, p.pos LIMIT $2::bigint
+FOR UPDATE SKIP LOCKED
+
+-- citusCopyDue --
+INSERT INTO "Odd ""x"""."order" (lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
+SELECT lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
+FROM "Odd ""x"""."order_parked" WHERE pos = ANY ($1::bigint[]) ORDER BY available_at, pos
+ON CONFLICT (id) DO NOTHING
+RETURNING id
+
+-- citusDeleteDue --
+WITH due AS (
+    DELETE FROM "Odd ""x"""."order_parked" WHERE pos = ANY ($1::bigint[]) RETURNING *
+)
+INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, reason)
+SELECT lane, nextval(pg_get_serial_sequence($3::text, 'seq')::regclass),
+    id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'dead', $4::text
+FROM due WHERE (id = ANY ($2::text[]::uuid[])) IS NOT TRUE ORDER BY available_at, pos
+
+-- citusRenumber --
+WITH moved AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE seq <= $1::bigint AND ready_at > greatest(
+        (SELECT max(ready_at) FROM "Odd ""x"""."order" WHERE seq > $1::bigint),
+        (SELECT max(created_at) FROM "Odd ""x"""."order_parked" WHERE seq > $1::bigint))
+    RETURNING *
+)
+INSERT INTO "Odd ""x"""."order" (seq, ready_at, lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
+OVERRIDING SYSTEM VALUE
+SELECT seq + $2::bigint, ready_at, lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay FROM moved
+
+-- preparedWriters --
+SELECT newest.seq, coalesce(CASE WHEN EXISTS (SELECT FROM pg_prepared_xact() AS x WHERE starts_with(x.gid, 'citus_')) THEN (
+    SELECT string_agg(w.ids, ' ') FROM (
+        SELECT string_agg(k.transactionid::text, ' ') AS ids FROM pg_lock_status() AS k WHERE k.pid IS NULL
+        GROUP BY k.virtualtransaction HAVING bool_or(k.relation = newest.shard AND k.mode = 'RowExclusiveLock')) AS w) END, '')
+FROM (
+    SELECT r.seq, r.shard FROM unnest($1::int[]) AS l (lane), LATERAL (
+        SELECT r.seq, r.tableoid AS shard FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
+        WHERE r.lane = l.lane ORDER BY r.lane DESC, r.seq DESC LIMIT 1) AS r
+    ORDER BY r.seq DESC LIMIT 1) AS newest
+
+-- lateCommits --
+SELECT (
+    SELECT count(*) FROM pg_prepared_xact() AS x
+    WHERE starts_with(x.gid, 'citus_') AND x.prepared < statement_timestamp() - $2::bigint * interval '1 microsecond'
+      AND EXISTS (
+        SELECT FROM pg_lock_status() AS k WHERE k.pid IS NULL GROUP BY k.virtualtransaction
+        HAVING bool_or(k.transactionid = x.transaction)
+           AND bool_or(k.mode <> 'AccessShareLock' AND k.relation IN (SELECT to_regclass(name)::oid FROM unnest($1::text[]) AS name)))) FROM (SELECT count(*) FROM "Odd ""x"""."order_lane") AS here
+
+-- onTablesNode --
+FROM (SELECT count(*) FROM "Odd ""x"""."order_lane") AS here
+
+-- citusReplay --
+WITH batch AS MATERIALIZED (
+    SELECT d.done_at, d.pos, d.lane, d.id, d.topic, d.key, d.key_hash, d.type, d.content_type, d.payload, d.headers, d.created_at, d.revision
+    FROM "Odd ""x"""."order_done" AS d
+    WHERE (d.done_at, d.pos) > (timestamptz 'epoch' + $1::bigint * interval '1 microsecond', $2::bigint)
+      AND d.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'
+      AND d.id = ANY ($6::text[]::uuid[])
+      AND d.lane = $7::int
+      AND d.key_hash = $8::bigint
+      AND d.key = $9::text
+      AND d.topic = $10::text
+      AND d.type = $11::text
+      AND d.outcome = $12::text
+      AND headers <> $13::text
+      AND NOT EXISTS (
+        SELECT FROM "Odd ""x"""."order_done" AS n
+        WHERE n.id = d.id AND (n.done_at, n.pos) > (d.done_at, d.pos)
+          AND (n.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'
+            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond'))
+    ORDER BY d.done_at, d.pos
+    LIMIT $4::bigint
+)
+    INSERT INTO "Odd ""x"""."order" (lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
+    SELECT b.lane, b.id, b.topic, b.key, b.key_hash, b.type, b.content_type, b.payload, b.headers, b.created_at, b.revision,
+        1 + (SELECT max(o.replay) FROM "Odd ""x"""."order_done" AS o WHERE o.id = b.id)
+    FROM batch AS b
+    WHERE NOT EXISTS (SELECT FROM "Odd ""x"""."order_parked" AS p WHERE p.id = b.id)
+      AND NOT EXISTS (SELECT FROM "Odd ""x"""."order" AS r WHERE r.id = b.id)
+    ORDER BY b.done_at, b.pos
+    ON CONFLICT (id) DO NOTHING
+

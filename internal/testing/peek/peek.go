@@ -22,6 +22,13 @@ func Field[T any](p any, path string) *T {
 	return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Interface().(*T)
 }
 
+// Load returns the value behind an atomic.Pointer, which is a field of the struct that p points to.
+func Load(p any, field string) reflect.Value {
+	v := reflect.ValueOf(p).Elem().FieldByName(field)
+	load := reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).MethodByName("Load")
+	return load.Call(nil)[0].Elem()
+}
+
 // Statement returns a statement of a store by its name in the golden file. Every store keeps its
 // statements in a struct named sql.
 func Statement(s dialect.Store, name string) string { return *Field[string](s, "sql."+name) }

@@ -20,6 +20,8 @@ type Group struct {
 	Statements, Tests string
 	// Own holds further tests, by name.
 	Own map[string]func(*Fixture)
+	// Home returns the struct that holds a store's statements. By default, that is the store's field sql.
+	Home func(dialect.Store) reflect.Value
 }
 
 // groups covers a relay's turn on every engine. Slow and random tests are left out.
@@ -86,14 +88,14 @@ func MutateGroups(t *testing.T, f *Fixture, harmlessFile string, groups ...Group
 	for _, group := range groups {
 		tests := group.tests()
 		for name := range strings.FieldsSeq(group.Statements) {
-			if len(pieces(f.Store, name)) == 0 {
+			if len(group.pieces(f.Store, name)) == 0 {
 				continue
 			}
 			t.Run(name, func(t *testing.T) {
 				if test, failure := f.kill(tests, func(dialect.Store) {}); failure != nil {
 					t.Fatalf("%s fails even without a mutation: %s", test, failure.text)
 				}
-				f.mutateStatement(t, name, tests, harmless[name], counts)
+				f.mutateStatement(t, group, name, tests, harmless[name], counts)
 			})
 			delete(harmless, name)
 		}
@@ -108,9 +110,9 @@ func MutateGroups(t *testing.T, f *Fixture, harmlessFile string, groups ...Group
 // aboutData matches errors that valid statements cause. Any other error marks a mutant as invalid.
 var aboutData = regexp.MustCompile(`(?i)constraint|duplicate|more than (one|1) row|Scan error|must not be negative|disappeared|ORA-0(0001|2290|1427)`)
 
-func (f *Fixture) mutateStatement(t *testing.T, name string, tests []test, harmless []string, counts map[string]int) {
+func (f *Fixture) mutateStatement(t *testing.T, group Group, name string, tests []test, harmless []string, counts map[string]int) {
 	unused := slices.Clone(harmless)
-	for i, piece := range pieces(f.Store, name) {
+	for i, piece := range group.pieces(f.Store, name) {
 		for _, m := range mutant.Of(*piece) {
 			id := m.Part + " -> " + m.Change
 			lists := func(line string) bool {
@@ -119,7 +121,7 @@ func (f *Fixture) mutateStatement(t *testing.T, name string, tests []test, harml
 			}
 			unused = slices.DeleteFunc(unused, lists)
 			listed := slices.ContainsFunc(harmless, lists)
-			test, failure := f.kill(tests, func(s dialect.Store) { *pieces(s, name)[i] = m.Text })
+			test, failure := f.kill(tests, func(s dialect.Store) { *group.pieces(s, name)[i] = m.Text })
 			outcome := "killed"
 			switch {
 			case failure == nil && listed:
@@ -181,15 +183,18 @@ func testNamed(name string) test {
 	panic("no test " + name)
 }
 
-// pieces returns the text of a store's statement, which may be split around a filter. Every
-// store keeps its statements in a struct named sql.
-func pieces(store dialect.Store, name string) (list []*string) {
+// pieces returns the text of a store's statement, which may be split around a filter.
+func (g Group) pieces(store dialect.Store, name string) (list []*string) {
 	add := func(v reflect.Value) {
 		if v.Kind() == reflect.String {
 			list = append(list, (*string)(v.Addr().UnsafePointer()))
 		}
 	}
-	v := reflect.ValueOf(store).Elem().FieldByName("sql").FieldByName(name)
+	home := reflect.ValueOf(store).Elem().FieldByName("sql")
+	if g.Home != nil {
+		home = g.Home(store)
+	}
+	v := home.FieldByName(name)
 	add(v)
 	if v.Kind() == reflect.Struct {
 		for _, field := range v.Fields() {

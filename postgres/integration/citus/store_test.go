@@ -2,10 +2,13 @@ package citus_test
 
 import (
 	"database/sql"
+	"reflect"
 	"testing"
 
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/citus"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -44,11 +47,18 @@ func TestStore(t *testing.T) {
 // TestMutants changes the statements that only Citus gets.
 func TestMutants(t *testing.T) {
 	storetest.NeedMutants(t)
-	storetest.MutateGroups(t, unmigrated(t, sharding(citus.DSN(t))), "testdata/mutants.txt",
-		storetest.Group{Statements: "citusArchive", Tests: "SettleOutcomes SettleNamedRows SettleRound"},
+	f := unmigrated(t, sharding(citus.DSN(t)))
+	inVariant := func(s dialect.Store) reflect.Value {
+		_, err := s.Poll(t.Context(), f.DB, "me", 1) // detects the variant
+		f.OK(err)
+		return peek.Load(s, "detected").FieldByName("extra")
+	}
+	storetest.MutateGroups(t, f, "testdata/mutants.txt",
+		storetest.Group{Statements: "citusArchive", Tests: "SettleOutcomes SettleNamedRows SettleRound", Home: inVariant},
 		storetest.Group{
 			Statements: "citusFence citusLockDue citusCopyDue citusDeleteDue",
 			Tests:      "SurfaceOneLane Surface LostDuringSurface ThiefHasNotCommitted CancelAndSurface OtherLanesLocked",
+			Home:       inVariant,
 		},
 	)
 }
