@@ -22,7 +22,8 @@ import (
 //   - The second phase can be late; see citus_commits.go.
 
 // forCitus adapts a statement to Citus.
-var forCitus = strings.NewReplacer(
+var forCitus = strings.NewReplacer(append(
+	withoutServer(),                                                         // there are no floors
 	"THEN clock_timestamp() END", "THEN (SELECT statement_timestamp()) END", // a CASE may not even call a stable function
 	// A relay that waited for the row has an older time than the one that changed it.
 	"purge_at > clock_timestamp()", "purge_at > statement_timestamp() + interval '1 minute'",
@@ -30,8 +31,7 @@ var forCitus = strings.NewReplacer(
 	asynchronousSQL, "",
 	beginCopySQL, "",
 	endCopySQL, "\nRETURNING key_hash",
-	serverSQL, "0", // there are no floors
-)
+)...)
 
 // citusStatements holds the SQL that only Citus gets. Each field is named after its constant.
 type citusStatements struct {

@@ -70,8 +70,18 @@ func statement(text string, t dialect.Tables) string {
 	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool {
 		return strings.HasPrefix(strings.TrimLeft(line, " "), "--")
 	})
-	return dialect.Expand(strings.Join(lines, "\n"), t, escape)
+	parts := strings.Split(strings.Join(lines, "\n"), laneOID)
+	for i, part := range parts {
+		parts[i] = dialect.Expand(part, t, escape)
+	}
+	lane := literalEscapes.Replace(dialect.Expand("{lane}", t, quote))
+	return strings.Join(parts, "E'"+lane+"'::regclass")
 }
+
+// laneOID stands for the lane table's OID in a statement. The server looks it up only when it parses the statement.
+const laneOID = "{lane oid}"
+
+var literalEscapes = strings.NewReplacer(`\`, `\x5c`, `'`, `\x27`, `$`, `\x24`)
 
 // escape quotes an identifier so that it holds no apostrophe and no dollar sign.
 func escape(name string) string {

@@ -36,6 +36,9 @@ func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floor
 	if _, err := query1(ctx, s.on(db), []any{&h.Newest, &first}, s.sql.lastSeq); err != nil {
 		return h, err
 	}
+	if floors.Server != 0 && floors.Server != first {
+		floors.Lanes = nil
+	}
 	var writer oldestWriter
 	if s.stall.lasts() {
 		writer, err = s.oldestWriter(ctx, s.on(db))
@@ -43,7 +46,7 @@ func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floor
 			return h, err
 		}
 	}
-	_, err = query1(ctx, s.on(db), []any{&h.Begun, &h.Running, &h.Server, &h.Oldest}, s.sql.horizon, floors.Lanes, floors.Server)
+	_, err = query1(ctx, s.on(db), []any{&h.Begun, &h.Running, &h.Server, &h.Oldest}, s.sql.horizon, floors.Lanes, first)
 	if err != nil {
 		return h, err
 	}

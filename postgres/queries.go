@@ -33,52 +33,45 @@ const dueSomeSQL = `((SELECT p.pos FROM {parked} AS p, ` + thousandSQL + ` WHERE
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL)`
 
-// seqCounterSQL is the sequence behind ready.seq.
-const seqCounterSQL = `pg_get_serial_sequence(pg_typeof(NULL::{ready})::text, 'seq')::regclass`
-
-// serverSQL identifies the server and its copy of the tables. The start time changes with a restart or failover.
-// A table's file changes when a backup is restored on the same server, and the sequence's file when it is restarted.
-const serverSQL = `(SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::{lane})::text::regclass))
-    + coalesce(pg_relation_filenode(` + seqCounterSQL + `)::bigint, 0))`
-
-const pollSQL = `
+var pollSQL = `
 -- Reads one entry each of ready's primary key and parked_due_at per lane, and locks
 -- nothing. It looks for the newest row, because dead entries collect at the old end. In an
 -- empty lane the floor, from $3, keeps the scan above them. Floors count only on server $4.
-SELECT l.lane, l.epoch, ` + dueSomeSQL + `, l.owner <> ''
-FROM {lane} AS l
-WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
-  AND ((SELECT r.seq FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $4::bigint IN (0, ` + serverSQL + `) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+SELECT l.lane, l.epoch, l.due, l.owner <> ''
+FROM (
+    SELECT l.lane, l.epoch, l.owner, l.served_at, ` + dueSomeSQL + ` AS due
+    FROM {lane} AS l
+    WHERE l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = ''
+    -- Without OFFSET, the planner would copy the subqueries to each use of due.
+    OFFSET 0) AS l
+WHERE l.due OR (SELECT r.seq FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane AND r.seq >
+            CASE WHEN $4::bigint IN (0, (SELECT ` + serverNowSQL("$4") + `)) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
-    OR ` + dueSomeSQL + `)
 -- A future time means that the clock was set back.
 ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'epoch' END, l.lane
 LIMIT (SELECT $2::bigint WHERE ` + primarySQL + `)`
 
-const pollStampedSQL = `(` + pollSQL + `)
+var pollStampedSQL = `(` + pollSQL + `)
 -- A last row has the stamp.
 UNION ALL
 SELECT -1, coalesce(sum(number), 0)::bigint, false, false FROM {control} WHERE kind = '` + dialect.RuleKind + `'`
 
-const lastSeqSQL = `
+var lastSeqSQL = `
 -- The last seq assigned, committed or not. With a cache it is 0, because a session may
 -- keep a lower seq for a later transaction.
 SELECT coalesce((
     SELECT pg_sequence_last_value(seqrelid) FROM pg_catalog.pg_sequence
-    WHERE seqrelid = (SELECT ` + seqCounterSQL + `) AND seqcache = 1), 0), ` + serverSQL
+    WHERE seqrelid = counter AND seqcache = 1), 0), ` + serverSQL + fromCounterSQL
 
-const horizonSQL = `
+var horizonSQL = `
 -- Only writers have transaction ids, so a reader's old snapshot holds nothing back. xmin is
 -- the oldest running writer, and all that ended before it are visible here. xmax counts
 -- only ended transactions, so the next id comes from age, in 32 bits. The successors of the
 -- txid functions need PostgreSQL 13. The last column comes from each lane's oldest row
--- above its floor, by ready's primary key.
-SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, ` + serverSQL + `, o.seq
+-- above its floor, by ready's primary key. $2 is the server that answered lastSeq.
+SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, coalesce(` + serverNowSQL("$2") + `, 1), o.seq
 FROM (SELECT txid_snapshot_xmin(txid_current_snapshot()) AS xmin, txid_snapshot_xmax(txid_current_snapshot()) AS xmax) AS s,
-    (SELECT coalesce(min((SELECT r.seq FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $2::bigint IN (0, ` + serverSQL + `) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
+    (SELECT coalesce(min((SELECT r.seq FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane AND r.seq > coalesce(($1::bigint[])[l.lane + 1], 0)
         ORDER BY r.lane, r.seq LIMIT 1)), 0) AS seq
      FROM {lane} AS l) AS o
 WHERE ` + primarySQL
@@ -282,7 +275,7 @@ WITH fence AS MATERIALIZED (
 SELECT (SELECT count(*) FROM moved), EXISTS (SELECT FROM fence)`
 
 //nolint:unqueryvet // columns that pass through the inner query
-const readySQL = `
+var readySQL = `
 -- Reads one range of ready's primary key, at most $7 rows, and passes the keys in $6. A
 -- running sum enforces $4 bytes. The size of an out-of-line payload comes from its row.
 SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, ` + readyRestSQL + `
@@ -305,7 +298,7 @@ WHERE before < $4::bigint
 ORDER BY seq`
 
 //nolint:unqueryvet // columns that pass through the inner query
-const readySmallSQL = `
+var readySmallSQL = `
 -- Like ready, without the expensive sum. A row above $4 bytes comes without its seq and content.
 SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
     CASE WHEN small AND NOT blocked THEN payload END, CASE WHEN small THEN headers ELSE '' END, ` + readyRestSQL + `
@@ -328,10 +321,10 @@ const ageSQL = `(date_part('epoch', statement_timestamp() - ready_at) * 1000000)
 // readyRangeSQL selects the lane's rows after $2, if that position came from this server.
 //
 //nolint:unqueryvet // columns that pass through the inner query
-const readyRangeSQL = `FROM (
+var readyRangeSQL = `FROM (
         SELECT r.* FROM {ready} AS r, ` + thousandSQL + `
         WHERE r.lane = (SELECT $1::int)
-          AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, ` + serverSQL + `) THEN $2::bigint ELSE 0 END)
+          AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, ` + serverNowSQL("$5") + `) THEN $2::bigint ELSE 0 END)
         -- Far above any useful batch. It keeps the estimate for a backlog below the threshold of JIT.
         ORDER BY r.seq LIMIT 200000) AS m
     ORDER BY m.seq`
@@ -1322,7 +1315,7 @@ type statements struct {
 	claim, extend, release                      string
 	insert, insertMany, schedule                string
 	surfaceDue, surface, ready, readySmall, due string
-	settle, settleArchive                       string
+	settle, settleArchive, readLane             string
 	readRound, settleRound, settleRoundArchive  string
 	publishParked, publishParkedArchive         string
 	fail, failParked, hold, promote             string
@@ -1368,7 +1361,7 @@ func render(t dialect.Tables, adapt *strings.Replacer) statements {
 		insert: x(insertSQL), insertMany: x(insertManySQL), schedule: x(scheduleSQL),
 		surfaceDue: x(surfaceDueSQL), surface: x(surfaceSQL), ready: x(readySQL), readySmall: x(readySmallSQL), due: x(dueSQL),
 		settle: x(settleSQL), settleArchive: x(settleArchiveSQL),
-		readRound: x(readRoundSQL), settleRound: x(settleRoundSQL), settleRoundArchive: x(settleRoundArchiveSQL),
+		readLane: x(readLaneSQL), readRound: x(readRoundSQL), settleRound: x(settleRoundSQL), settleRoundArchive: x(settleRoundArchiveSQL),
 		publishParked: x(publishParkedSQL), publishParkedArchive: x(publishParkedArchiveSQL),
 		fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), clock: x(clockSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), claimPurge: x(claimPurgeSQL),

@@ -16,17 +16,18 @@ func FuzzNames(f *testing.F) {
 }
 
 // tokens finds comments, literals and quoted names.
-var tokens = regexp.MustCompile(`--.*|'[^']*'|(U&)?("[^"]*")+`)
+var tokens = regexp.MustCompile(`--.*|E'[^']*'::regclass|'[^']*'|(U&)?("[^"]*")+`)
 
-// unescape turns the names with Unicode escapes into plain quoted names.
+// unescape turns the names with Unicode escapes, and those in regclass literals, into plain quoted names.
 func unescape(text string) string {
-	if !strings.Contains(text, "U&") {
-		return text
-	}
+	inLiteral := strings.NewReplacer(`\x5c`, `\`, `\x27`, `'`, `\x24`, `$`)
 	escapes := strings.NewReplacer(`\\`, `\`, `\0027`, `'`, `\0024`, `$`)
 	return tokens.ReplaceAllStringFunc(text, func(token string) string {
 		if name, ok := strings.CutPrefix(token, "U&"); ok {
 			return escapes.Replace(name)
+		}
+		if name, ok := strings.CutPrefix(token, "E'"); ok {
+			return inLiteral.Replace(strings.TrimSuffix(name, "'::regclass"))
 		}
 		return token
 	})

@@ -16,17 +16,20 @@ var _ dialect.Rounder = (*store)(nil)
 // row estimates are hidden in a subquery or behind a volatile function. Otherwise a custom plan would look cheaper, and
 // the server would plan every call anew.
 
-//nolint:unqueryvet // columns that pass through the inner queries
-const readRoundSQL = `
--- Reads one range of ready's primary key per lane, and one entry of parked_blocked per
--- row. Floors count only on server $3. $4 and $5 are the rows to skip, sorted by seq for a
--- binary search. A row above $7 bytes comes without its seq and content.
-SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
+// selectRoundSQL selects the columns of the ready rows b.
+const selectRoundSQL = `SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
     CASE WHEN small THEN payload END, CASE WHEN small THEN headers ELSE '' END,
     created_at, revision, nullif(replay, 0), ` + ageSQL + `,
     (SELECT true FROM {parked} AS p, ` + thousandSQL + `
      WHERE p.lane = b.lane AND p.key_hash = b.key_hash AND p.blocking
-     ORDER BY p.seq LIMIT 1),
+     ORDER BY p.seq LIMIT 1)`
+
+//nolint:unqueryvet // columns that pass through the inner queries
+var readRoundSQL = `
+-- Reads one range of ready's primary key per lane, and one entry of parked_blocked per
+-- row. Floors count only on server $3. $4 and $5 are the rows to skip, sorted by seq for a
+-- binary search. A row above $7 bytes comes without its seq and content.
+` + selectRoundSQL + `,
     b.lane
 FROM (SELECT unnest(CASE WHEN ` + primarySQL + ` THEN $1::int[] END) AS lane, $6::bigint AS most) AS l
 CROSS JOIN LATERAL (
@@ -34,13 +37,27 @@ CROSS JOIN LATERAL (
         SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
         FROM {ready} AS m, ` + thousandSQL + `
         WHERE m.lane = l.lane
-          AND m.seq > CASE WHEN $3::bigint IN (0, ` + serverSQL + `) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
+          AND m.seq > CASE WHEN $3::bigint IN (0, (SELECT ` + serverNowSQL("$3") + `)) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
           AND (m.id = ANY (($5::uuid[])[width_bucket(m.seq - 1, $4::bigint[]) + 1 : width_bucket(m.seq, $4::bigint[])])) IS NOT TRUE
         ORDER BY m.seq LIMIT l.most
     ) AS r
     -- roundRows. It keeps the estimate for a backlog below the threshold of JIT.
     LIMIT 250
 ) AS b`
+
+//nolint:unqueryvet // columns that pass through the inner query
+var readLaneSQL = `
+-- Like readRound for one lane, with the arguments of readySmall. A woken relay runs it for almost every
+-- message, and its cost is mostly that of starting the plan's nodes. So it has as few as possible.
+` + selectRoundSQL + `
+FROM (
+    SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small
+    FROM {ready} AS m, ` + thousandSQL + `
+    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, ` + serverNowSQL("$5") + `) THEN $2::bigint ELSE 0 END
+    -- roundRows + fewSkipped.
+    ORDER BY m.seq LIMIT 258
+) AS b
+ORDER BY b.seq LIMIT CASE WHEN ` + primarySQL + ` THEN $3::bigint END`
 
 // roundRows is the most rows per lane that readRoundSQL returns.
 const roundRows = 250
@@ -120,13 +137,13 @@ func laneArray(lanes []int) []int32 {
 // fewSkipped is the most skipped rows that are cheaper to read and discard than to exclude in SQL.
 const fewSkipped = 8
 
-// readLane reads a single lane, as after a wake-up. Its statement starts a little faster than that of readLanes.
+// readLane reads a single lane, as after a wake-up. Its statement starts faster than that of readLanes.
 func (s *store) readLane(ctx context.Context, db dialect.DB, q *statements, r dialect.Round, limit int) ([]dialect.Row, error) {
 	lane, floor, most := r.Lanes[0], int64(0), limit+len(r.Skip)
 	if lane < len(r.Floors.Lanes) {
 		floor = r.Floors.Lanes[lane]
 	}
-	rows, err := messages(ctx, s.on(db), batchOf{lane, dialect.Limit{Rows: most}, readyColumns, decodeReady}, q.readySmall,
+	rows, err := messages(ctx, s.on(db), batchOf{lane, dialect.Limit{Rows: most}, readyColumns, decodeReady}, q.readLane,
 		lane, floor, most, r.Bytes/int64(limit), r.Floors.Server)
 	return slices.DeleteFunc(rows, func(row dialect.Row) bool { return slices.Contains(r.Skip, row.Ref()) }), err
 }

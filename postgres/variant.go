@@ -25,7 +25,7 @@ func (v *variant) hasFloors() bool { return !v.citus && !v.relative.found() }
 var unchanged = strings.NewReplacer()
 
 // withoutFloors leaves out the server's identity, which only floors need.
-var withoutFloors = strings.NewReplacer(serverSQL, "0")
+var withoutFloors = strings.NewReplacer(withoutServer()...)
 
 const (
 	hasRelationSQL = `EXISTS (SELECT 1 FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE `

@@ -15,7 +15,7 @@ const locksTellSQL = `
 SELECT has_table_privilege('pg_catalog.pg_locks', 'SELECT') AND has_function_privilege('pg_catalog.pg_lock_status()', 'EXECUTE')
     AND (current_setting('server_version_num')::int >= 150000 OR current_setting('max_prepared_transactions') = '0')`
 
-const oldestWriterSQL = `
+var oldestWriterSQL = `
 -- The id of the oldest transaction that has written to ready. Every role sees all locks.
 WITH locks AS MATERIALIZED (
     SELECT virtualtransaction, transactionid, database, relation, mode FROM pg_catalog.pg_locks
@@ -27,7 +27,7 @@ SELECT (
         SELECT virtualtransaction FROM locks
         WHERE relation = (SELECT pg_typeof(NULL::{ready})::text::regclass)
           AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())))
-    ORDER BY age(locks.transactionid) DESC LIMIT 1), ` + serverSQL
+    ORDER BY age(locks.transactionid) DESC LIMIT 1), ` + serverSQL + fromCounterSQL
 
 // oldestWriter is the oldest open transaction that has written to ready.
 type oldestWriter struct {

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -55,6 +57,46 @@ func TestRoundsOutgrowTheirPlans(t *testing.T) {
 			plan := strings.Join(g.List(`EXPLAIN EXECUTE `+quote(name)+` (NULL`+strings.Repeat(", NULL", 6)+`)`), "\n")
 			if fullScan.MatchString(plan) || strings.Contains(plan, "JIT") {
 				t.Errorf("the plan scans a whole table or uses JIT:\n%s", plan)
+			}
+		}
+	})
+}
+
+// TestSteadyReadsStayLean bounds the fixed cost of the statements that steady traffic repeats. The server starts every
+// scan of a plan at each call, even one that it never needs.
+func TestSteadyReadsStayLean(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Insert(storetest.Message("a", ""))
+		floors := enginetest.Floors(0)
+		floors.Server = enginetest.Horizon(&f.Fixture, floors).Server
+		explain := pgtest.Explain(&f.Fixture)
+		session, err := f.DB.Conn(t.Context())
+		f.OK(err)
+		defer session.Close()
+		round := func(lanes ...int) func() error {
+			return func() error {
+				_, _, err := f.Store.(dialect.Rounder).ReadRound(t.Context(), session, dialect.Round{Lanes: lanes, Floors: floors, Rows: 9, Bytes: 999})
+				return err
+			}
+		}
+		poll := func() error {
+			_, err := f.Store.(dialect.Sweeper).PollAbove(t.Context(), session, "me", floors, lanes)
+			return err
+		}
+		for name, c := range map[string]struct {
+			run   func() error
+			scans int
+		}{"a wake-up": {round(1), 2}, "a round": {round(0, 1), 2}, "a poll": {poll, 5}} {
+			if scans := explain(c.run)[0].Plan.Scans(); scans > c.scans {
+				t.Errorf("%s has %d scans, want at most %d", name, scans, c.scans)
+			}
+			var reads int64
+			f.Await("a count of the reads", func() bool {
+				reads, err = f.Store.(optional.Meter).Reads(t.Context(), session, "pg_catalog.pg_depend", func() { f.OK(c.run()) })
+				return err == nil
+			})
+			if reads > 0 {
+				t.Errorf("%s searches the catalog", name)
 			}
 		}
 	})

@@ -1,50 +1,20 @@
 -- poll --
-SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
+SELECT l.lane, l.epoch, l.due, l.owner <> ''
+FROM (
+    SELECT l.lane, l.epoch, l.owner, l.served_at, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL
     OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
           AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL), l.owner <> ''
-FROM "Odd ""x"""."order_lane" AS l
-WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
-  AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $4::bigint IN (0, 0) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL) AS due
+    FROM "Odd ""x"""."order_lane" AS l
+    WHERE l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = ''
+    OFFSET 0) AS l
+WHERE l.due OR (SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
+            CASE WHEN $4::bigint IN (0, (SELECT 0)) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
-    OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
-          AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL
-    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
-          AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL))
 ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'epoch' END, l.lane
 LIMIT (SELECT $2::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
-
--- lastSeq --
-SELECT coalesce((
-    SELECT pg_sequence_last_value(seqrelid) FROM pg_catalog.pg_sequence
-    WHERE seqrelid = (SELECT pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass) AND seqcache = 1), 0), 0
-
--- horizon --
-SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, 0, o.seq
-FROM (SELECT txid_snapshot_xmin(txid_current_snapshot()) AS xmin, txid_snapshot_xmax(txid_current_snapshot()) AS xmax) AS s,
-    (SELECT coalesce(min((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $2::bigint IN (0, 0) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
-        ORDER BY r.lane, r.seq LIMIT 1)), 0) AS seq
-     FROM "Odd ""x"""."order_lane" AS l) AS o
-WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)
-
--- oldestWriter --
-WITH locks AS MATERIALIZED (
-    SELECT virtualtransaction, transactionid, database, relation, mode FROM pg_catalog.pg_locks
-    WHERE granted AND mode IN ('ExclusiveLock', 'RowExclusiveLock')
-)
-SELECT (
-    SELECT transactionid::text::bigint FROM locks
-    WHERE transactionid IS NOT NULL AND virtualtransaction = ANY (ARRAY(
-        SELECT virtualtransaction FROM locks
-        WHERE relation = (SELECT pg_typeof(NULL::"Odd ""x"""."order")::text::regclass)
-          AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())))
-    ORDER BY age(locks.transactionid) DESC LIMIT 1), 0
 
 -- claim --
 UPDATE "Odd ""x"""."order_lane"
@@ -167,6 +137,21 @@ WITH fence AS (
 )
 SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL
 
+-- readLane --
+SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
+    CASE WHEN small THEN payload END, CASE WHEN small THEN headers ELSE '' END,
+    created_at, revision, nullif(replay, 0), (date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint,
+    (SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+     WHERE p.lane = b.lane AND p.key_hash = b.key_hash AND p.blocking
+     ORDER BY p.seq LIMIT 1)
+FROM (
+    SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small
+    FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
+    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, 0) THEN $2::bigint ELSE 0 END
+    ORDER BY m.seq LIMIT 258
+) AS b
+ORDER BY b.seq LIMIT CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $3::bigint END
+
 -- readRound --
 SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
     CASE WHEN small THEN payload END, CASE WHEN small THEN headers ELSE '' END,
@@ -181,7 +166,7 @@ CROSS JOIN LATERAL (
         SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
         FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
         WHERE m.lane = l.lane
-          AND m.seq > CASE WHEN $3::bigint IN (0, 0) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
+          AND m.seq > CASE WHEN $3::bigint IN (0, (SELECT 0)) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
           AND (m.id = ANY (($5::uuid[])[width_bucket(m.seq - 1, $4::bigint[]) + 1 : width_bucket(m.seq, $4::bigint[])])) IS NOT TRUE
         ORDER BY m.seq LIMIT l.most
     ) AS r
@@ -351,23 +336,20 @@ SELECT owner, report, greatest(0, extract(epoch FROM statement_timestamp() - see
 
 -- pollStamped --
 (
-SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
+SELECT l.lane, l.epoch, l.due, l.owner <> ''
+FROM (
+    SELECT l.lane, l.epoch, l.owner, l.served_at, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL
     OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
           AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL), l.owner <> ''
-FROM "Odd ""x"""."order_lane" AS l
-WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
-  AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $4::bigint IN (0, 0) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL) AS due
+    FROM "Odd ""x"""."order_lane" AS l
+    WHERE l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = ''
+    OFFSET 0) AS l
+WHERE l.due OR (SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
+            CASE WHEN $4::bigint IN (0, (SELECT 0)) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
-    OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
-          AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL
-    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
-          AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL))
 ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'epoch' END, l.lane
 LIMIT (SELECT $2::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)))
 UNION ALL

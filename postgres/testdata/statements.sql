@@ -325,44 +325,39 @@ CREATE TABLE IF NOT EXISTS "Odd ""x"""."order_control" (
 UPDATE "Odd ""x"""."order_meta" SET step = 7;
 
 -- poll --
-SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
+SELECT l.lane, l.epoch, l.due, l.owner <> ''
+FROM (
+    SELECT l.lane, l.epoch, l.owner, l.served_at, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL
     OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
           AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL), l.owner <> ''
-FROM "Odd ""x"""."order_lane" AS l
-WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
-  AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $4::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
-    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL) AS due
+    FROM "Odd ""x"""."order_lane" AS l
+    WHERE l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = ''
+    OFFSET 0) AS l
+WHERE l.due OR (SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
+            CASE WHEN $4::bigint IN (0, (SELECT ((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
+    + pg_relation_filenode($4::bigint & 4294967295)::bigint) << 32 | ($4::bigint & 4294967295))) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
-    OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
-          AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL
-    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
-          AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL))
 ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'epoch' END, l.lane
 LIMIT (SELECT $2::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
 
 -- lastSeq --
 SELECT coalesce((
     SELECT pg_sequence_last_value(seqrelid) FROM pg_catalog.pg_sequence
-    WHERE seqrelid = (SELECT pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass) AND seqcache = 1), 0), (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
-    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))
+    WHERE seqrelid = counter AND seqcache = 1), 0), coalesce(((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
+    + pg_relation_filenode(counter::bigint)::bigint) << 32 | (counter::bigint), 1)
+FROM CAST(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass AS oid) AS counter
 
 -- horizon --
-SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
-    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0)), o.seq
+SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, coalesce(((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
+    + pg_relation_filenode($2::bigint & 4294967295)::bigint) << 32 | ($2::bigint & 4294967295), 1), o.seq
 FROM (SELECT txid_snapshot_xmin(txid_current_snapshot()) AS xmin, txid_snapshot_xmax(txid_current_snapshot()) AS xmax) AS s,
-    (SELECT coalesce(min((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $2::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
-    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
+    (SELECT coalesce(min((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq > coalesce(($1::bigint[])[l.lane + 1], 0)
         ORDER BY r.lane, r.seq LIMIT 1)), 0) AS seq
      FROM "Odd ""x"""."order_lane" AS l) AS o
 WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)
@@ -393,9 +388,10 @@ SELECT (
         SELECT virtualtransaction FROM locks
         WHERE relation = (SELECT pg_typeof(NULL::"Odd ""x"""."order")::text::regclass)
           AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())))
-    ORDER BY age(locks.transactionid) DESC LIMIT 1), (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
-    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))
+    ORDER BY age(locks.transactionid) DESC LIMIT 1), coalesce(((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
+    + pg_relation_filenode(counter::bigint)::bigint) << 32 | (counter::bigint), 1)
+FROM CAST(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass AS oid) AS counter
 
 -- oldTransactions --
 SELECT t.id::text::bigint, t.name, t.remedy
@@ -511,9 +507,9 @@ FROM (
             FROM (SELECT * FROM (
         SELECT r.* FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
         WHERE r.lane = (SELECT $1::int)
-          AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
-    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN $2::bigint ELSE 0 END)
+          AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, ((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
+    + pg_relation_filenode($5::bigint & 4294967295)::bigint) << 32 | ($5::bigint & 4294967295)) THEN $2::bigint ELSE 0 END)
         ORDER BY r.seq LIMIT 200000) AS m
     ORDER BY m.seq LIMIT (SELECT $7::bigint)) AS m
             WHERE (m.key_hash IN (SELECT unnest($6::bigint[]))) IS NOT TRUE
@@ -543,9 +539,9 @@ FROM (
     FROM (
         SELECT r.* FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
         WHERE r.lane = (SELECT $1::int)
-          AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
-    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN $2::bigint ELSE 0 END)
+          AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, ((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
+    + pg_relation_filenode($5::bigint & 4294967295)::bigint) << 32 | ($5::bigint & 4294967295)) THEN $2::bigint ELSE 0 END)
         ORDER BY r.seq LIMIT 200000) AS m
     ORDER BY m.seq
     LIMIT (SELECT $3::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
@@ -635,6 +631,23 @@ WITH fence AS (
 )
 SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL
 
+-- readLane --
+SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
+    CASE WHEN small THEN payload END, CASE WHEN small THEN headers ELSE '' END,
+    created_at, revision, nullif(replay, 0), (date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint,
+    (SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
+     WHERE p.lane = b.lane AND p.key_hash = b.key_hash AND p.blocking
+     ORDER BY p.seq LIMIT 1)
+FROM (
+    SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small
+    FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
+    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, ((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
+    + pg_relation_filenode($5::bigint & 4294967295)::bigint) << 32 | ($5::bigint & 4294967295)) THEN $2::bigint ELSE 0 END
+    ORDER BY m.seq LIMIT 258
+) AS b
+ORDER BY b.seq LIMIT CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $3::bigint END
+
 -- readRound --
 SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
     CASE WHEN small THEN payload END, CASE WHEN small THEN headers ELSE '' END,
@@ -649,9 +662,9 @@ CROSS JOIN LATERAL (
         SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
         FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
         WHERE m.lane = l.lane
-          AND m.seq > CASE WHEN $3::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
-    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
+          AND m.seq > CASE WHEN $3::bigint IN (0, (SELECT ((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
+    + pg_relation_filenode($3::bigint & 4294967295)::bigint) << 32 | ($3::bigint & 4294967295))) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
           AND (m.id = ANY (($5::uuid[])[width_bucket(m.seq - 1, $4::bigint[]) + 1 : width_bucket(m.seq, $4::bigint[])])) IS NOT TRUE
         ORDER BY m.seq LIMIT l.most
     ) AS r
@@ -1241,25 +1254,22 @@ SELECT owner, report, greatest(0, extract(epoch FROM clock_timestamp() - seen_at
 
 -- pollStamped --
 (
-SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
+SELECT l.lane, l.epoch, l.due, l.owner <> ''
+FROM (
+    SELECT l.lane, l.epoch, l.owner, l.served_at, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL
     OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
           AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL), l.owner <> ''
-FROM "Odd ""x"""."order_lane" AS l
-WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
-  AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $4::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
-    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))
-    + coalesce(pg_relation_filenode(pg_get_serial_sequence(pg_typeof(NULL::"Odd ""x"""."order")::text, 'seq')::regclass)::bigint, 0))) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL) AS due
+    FROM "Odd ""x"""."order_lane" AS l
+    WHERE l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = ''
+    OFFSET 0) AS l
+WHERE l.due OR (SELECT r.seq FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane AND r.seq >
+            CASE WHEN $4::bigint IN (0, (SELECT ((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
+    + pg_relation_filenode($4::bigint & 4294967295)::bigint) << 32 | ($4::bigint & 4294967295))) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
-    OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry'
-          AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL
-    OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
-          AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL))
 ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'epoch' END, l.lane
 LIMIT (SELECT $2::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)))
 UNION ALL

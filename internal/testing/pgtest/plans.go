@@ -103,6 +103,7 @@ func third[T, U any](_ T, _ U, err error) error { return err }
 func searches(f *storetest.Fixture) []operation {
 	ctx, db, s := f.Context(), f.DB, f.Store
 	round := dialect.Round{Lanes: []int{0, 1}, Rows: 3, Bytes: 1 << 20}
+	woken := dialect.Round{Lanes: []int{1}, Rows: 3, Bytes: 1 << 20}
 	return []operation{
 		{"Poll", 60, func() error { return second(s.Poll(ctx, db, "me", 4)) }},
 		{"Pending", 60, func() error { return third(s.Pending(ctx, db, "me")) }},
@@ -110,6 +111,7 @@ func searches(f *storetest.Fixture) []operation {
 		{"Ready", 40, func() error { return second(s.Ready(ctx, db, 1, 0, dialect.Limit{Rows: 3})) }},
 		{"Ready except a key", 40, func() error { return second(s.Ready(ctx, db, 1, 0, dialect.Limit{Rows: 3, Except: []int64{5}})) }},
 		{"ReadRound", 40, func() error { return third(s.(dialect.Rounder).ReadRound(ctx, db, round)) }},
+		{"ReadRound of one lane", 40, func() error { return third(s.(dialect.Rounder).ReadRound(ctx, db, woken)) }},
 		{"Due with a shelf", 60, func() error {
 			return second(s.Due(ctx, db, 1, dialect.Limit{Rows: 3, Depth: 2, Shelf: sql.Null[int]{Valid: true}}))
 		}},

@@ -50,7 +50,7 @@ var groups = []struct{ statements, tests string }{
 	{"due", "DueOneLane Due DueSeveralKeys DueDepthBesideNoKeys Unshelve PausedTopics PausedTypes"},
 	{"dueHeads dueUnpaused readParked parkedBodies", "DueOneLane Due PausedTopics PausedTypes"},
 	{"dueBarrier dueHeld", "DueSeveralKeys DueDepthBesideNoKeys DueOneLane Due"},
-	{"readRound", "ReadRound"},
+	{"readRound readLane", "ReadRound"},
 	{"settleRound settleRoundArchive fenceRound renewRound archiveRound deleteRound", "SettleRound"},
 	{"readySmall readyFew readyBodies chooseReady blocked", "ReadyPaths"},
 	{"packed ready readyExcept boundReady chooseExcept", "ReadyPaths ReadyReach"},
