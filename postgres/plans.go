@@ -25,6 +25,13 @@ import (
 // makes a sort look expensive, so ORDER BY uses an index even if the table is empty.
 const thousandSQL = `generate_subscripts('{1}'::int[], 1)`
 
+// belowJITSQL ends the FROM clause of a query that returns one row. The planner then expects to stop after one of a
+// billion rows, and divides their cost by that. Without it or a small known LIMIT, the estimates of thousandSQL make the
+// server compile the query, which takes far longer than running it. Turning JIT off would need a transaction.
+const belowJITSQL = `,
+    ` + thousandSQL + ` AS t1, ` + thousandSQL + ` AS t2, ` + thousandSQL + ` AS t3
+LIMIT 1`
+
 // noScanSQL rules out table scans until the transaction ends. A scan that remains, as in a trigger, would look
 // expensive enough for JIT.
 const noScanSQL = `SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`

@@ -638,29 +638,30 @@ WHERE ctid = ANY (ARRAY(
         ORDER BY name DESC LIMIT 1 FOR UPDATE) AS e
     WHERE e.number = n.number))`
 
-// These two surround a condition on the state, and count up to $1 parked rows. Without the order, the
+// These two surround a condition on the state, and count up to n.most parked rows. Without the order, the
 // planner would scan the whole table for a state that has no rows.
 const (
 	countParkedSQL = `(SELECT count(*) FROM (SELECT FROM {lane} AS l CROSS JOIN LATERAL (
         SELECT FROM {parked} AS p, ` + thousandSQL + ` WHERE p.lane = l.lane AND `
 	upToLimitSQL = `
-        ORDER BY p.available_at LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c)`
+        ORDER BY p.available_at LIMIT n.most) AS s LIMIT n.most) AS c)`
 )
 
+//nolint:unqueryvet // columns that pass through the inner query
 const statsSQL = `
 -- Counts go lane by lane along ready's primary key, parked_due_at and
--- parked_blocked, and stop at the limit.
-SELECT
+-- parked_blocked, and stop at the limit. They take it from n, which makes them a cost of the row; see belowJITSQL.
+SELECT counts.* FROM (SELECT
     (SELECT count(*) FROM (SELECT FROM {lane} AS l CROSS JOIN LATERAL (
-        SELECT FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane ORDER BY r.seq LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c),
+        SELECT FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane ORDER BY r.seq LIMIT n.most) AS s LIMIT n.most) AS c),
     ` + countParkedSQL + `p.state = 'scheduled'` + upToLimitSQL + `,
     ` + countParkedSQL + `p.state = 'retry' AND p.available_at < ` + firstShelfSQL + upToLimitSQL + `,
     ` + countParkedSQL + `p.state = 'held'` + upToLimitSQL + `,
     ` + countParkedSQL + `p.state = 'dead'` + upToLimitSQL + `,
-    (SELECT count(*) FROM (SELECT FROM (
-        SELECT p.key_hash, lag(p.key_hash) OVER (ORDER BY p.lane, p.key_hash, p.seq ROWS CURRENT ROW) AS previous
-        FROM {parked} AS p, ` + thousandSQL + ` WHERE p.blocking) AS b
-        WHERE key_hash IS DISTINCT FROM previous LIMIT $1::bigint) AS c),
+    (SELECT count(*) FROM (SELECT FROM {lane} AS l CROSS JOIN LATERAL (
+        SELECT p.key_hash, lag(p.key_hash) OVER (ORDER BY p.key_hash, p.seq ROWS CURRENT ROW) AS previous
+        FROM {parked} AS p, ` + thousandSQL + ` WHERE p.lane = l.lane AND p.blocking) AS b
+        WHERE key_hash IS DISTINCT FROM previous LIMIT n.most) AS c),
     (SELECT coalesce((extract(epoch FROM statement_timestamp() - min(o.since)) * 1000000)::bigint, 0)
      FROM {lane} AS l
      CROSS JOIN LATERAL (
@@ -672,7 +673,9 @@ SELECT
     (SELECT count(*) FROM {lane} WHERE owner <> '' AND lease_until > statement_timestamp()),
     (SELECT count(*) FROM {lane} WHERE owner <> '' AND lease_until <= statement_timestamp()),
     (SELECT count(*) FROM {lane}),
-    ` + countParkedSQL + `p.state = 'retry' AND p.available_at >= ` + firstShelfSQL + upToLimitSQL
+    ` + countParkedSQL + `p.state = 'retry' AND p.available_at >= ` + firstShelfSQL + upToLimitSQL + `
+    FROM (SELECT $1::bigint AS most OFFSET 0) AS n OFFSET 0
+) AS counts (ready, scheduled, retry, held, dead, blocked, oldest, leased, expired, lanes, shelved)` + belowJITSQL
 
 // In the operators' statements, {filter} stands for the conditions of a [dialect.Filter];
 // see [sqlstore.Filtered].

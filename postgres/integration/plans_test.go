@@ -27,6 +27,10 @@ func TestStalePlans(t *testing.T) {
 	}
 }
 
+func TestNoJIT(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) { pgtest.CheckNoJIT(&f.Fixture) })
+}
+
 // wrapped hides pgx's driver, as a tracing wrapper does. Its connections still cache statements.
 type wrapped struct{ driver.Connector }
 

@@ -807,25 +807,25 @@ WHERE p.pos = ANY (ARRAY(
     WHERE f.blocking_seq IS NOT NULL))
 
 -- stats --
-SELECT
+SELECT counts.* FROM (SELECT
     (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l CROSS JOIN LATERAL (
-        SELECT FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane ORDER BY r.seq LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c),
+        SELECT FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1) WHERE r.lane = l.lane ORDER BY r.seq LIMIT n.most) AS s LIMIT n.most) AS c),
     (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l CROSS JOIN LATERAL (
         SELECT FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'scheduled'
-        ORDER BY p.available_at LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c),
+        ORDER BY p.available_at LIMIT n.most) AS s LIMIT n.most) AS c),
     (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l CROSS JOIN LATERAL (
         SELECT FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry' AND p.available_at < timestamptz '2110-01-01 00:00:00+00'
-        ORDER BY p.available_at LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c),
+        ORDER BY p.available_at LIMIT n.most) AS s LIMIT n.most) AS c),
     (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l CROSS JOIN LATERAL (
         SELECT FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'held'
-        ORDER BY p.available_at LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c),
+        ORDER BY p.available_at LIMIT n.most) AS s LIMIT n.most) AS c),
     (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l CROSS JOIN LATERAL (
         SELECT FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'dead'
-        ORDER BY p.available_at LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c),
-    (SELECT count(*) FROM (SELECT FROM (
-        SELECT p.key_hash, lag(p.key_hash) OVER (ORDER BY p.lane, p.key_hash, p.seq ROWS CURRENT ROW) AS previous
-        FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.blocking) AS b
-        WHERE key_hash IS DISTINCT FROM previous LIMIT $1::bigint) AS c),
+        ORDER BY p.available_at LIMIT n.most) AS s LIMIT n.most) AS c),
+    (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l CROSS JOIN LATERAL (
+        SELECT p.key_hash, lag(p.key_hash) OVER (ORDER BY p.key_hash, p.seq ROWS CURRENT ROW) AS previous
+        FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.blocking) AS b
+        WHERE key_hash IS DISTINCT FROM previous LIMIT n.most) AS c),
     (SELECT coalesce((extract(epoch FROM statement_timestamp() - min(o.since)) * 1000000)::bigint, 0)
      FROM "Odd ""x"""."order_lane" AS l
      CROSS JOIN LATERAL (
@@ -839,7 +839,11 @@ SELECT
     (SELECT count(*) FROM "Odd ""x"""."order_lane"),
     (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l CROSS JOIN LATERAL (
         SELECT FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.state = 'retry' AND p.available_at >= timestamptz '2110-01-01 00:00:00+00'
-        ORDER BY p.available_at LIMIT $1::bigint) AS s LIMIT $1::bigint) AS c)
+        ORDER BY p.available_at LIMIT n.most) AS s LIMIT n.most) AS c)
+    FROM (SELECT $1::bigint AS most OFFSET 0) AS n OFFSET 0
+) AS counts (ready, scheduled, retry, held, dead, blocked, oldest, leased, expired, lanes, shelved),
+    generate_subscripts('{1}'::int[], 1) AS t1, generate_subscripts('{1}'::int[], 1) AS t2, generate_subscripts('{1}'::int[], 1) AS t3
+LIMIT 1
 
 -- lockLane --
 SELECT lane FROM "Odd ""x"""."order_lane" WHERE lane = $1::int FOR UPDATE
