@@ -15,14 +15,20 @@ func FuzzNames(f *testing.F) {
 	skeleton.Fuzz(f, postgres.New(), `""`, func(s dialect.Store) string { return unescape(postgres.Rendered(s)) }, nil)
 }
 
+var regclass = regexp.MustCompile(`E'[^']*'::regclass`)
+
 // tokens finds comments, literals and quoted names.
-var tokens = regexp.MustCompile(`--.*|E'[^']*'::regclass|'[^']*'|(U&)?("[^"]*")+`)
+var tokens = regexp.MustCompile(`--.*|` + regclass.String() + `|'[^']*'|(U&)?("[^"]*")+`)
 
 // unescape turns the names with Unicode escapes, and those in regclass literals, into plain quoted names.
 func unescape(text string) string {
 	inLiteral := strings.NewReplacer(`\x5c`, `\`, `\x27`, `'`, `\x24`, `$`)
 	escapes := strings.NewReplacer(`\\`, `\`, `\0027`, `'`, `\0024`, `$`)
-	return tokens.ReplaceAllStringFunc(text, func(token string) string {
+	pattern := tokens
+	if !strings.Contains(text, "U&") {
+		pattern = regclass // much faster, and enough if no name has an apostrophe
+	}
+	return pattern.ReplaceAllStringFunc(text, func(token string) string {
 		if name, ok := strings.CutPrefix(token, "U&"); ok {
 			return escapes.Replace(name)
 		}

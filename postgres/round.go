@@ -57,7 +57,7 @@ FROM (
     -- roundRows + fewSkipped.
     ORDER BY m.seq LIMIT 258
 ) AS b
-ORDER BY b.seq LIMIT CASE WHEN ` + primarySQL + ` THEN $3::bigint END`
+LIMIT CASE WHEN ` + primarySQL + ` THEN $3::bigint END`
 
 // roundRows is the most rows per lane that readRoundSQL returns.
 const roundRows = 250

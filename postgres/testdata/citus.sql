@@ -150,7 +150,7 @@ FROM (
     WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, 0) THEN $2::bigint ELSE 0 END
     ORDER BY m.seq LIMIT 258
 ) AS b
-ORDER BY b.seq LIMIT CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $3::bigint END
+LIMIT CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $3::bigint END
 
 -- readRound --
 SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,

@@ -646,7 +646,7 @@ FROM (
     + pg_relation_filenode($5::bigint & 4294967295)::bigint) << 32 | ($5::bigint & 4294967295)) THEN $2::bigint ELSE 0 END
     ORDER BY m.seq LIMIT 258
 ) AS b
-ORDER BY b.seq LIMIT CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $3::bigint END
+LIMIT CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $3::bigint END
 
 -- readRound --
 SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,

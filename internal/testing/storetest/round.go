@@ -41,6 +41,7 @@ func testReadRound(f *Fixture) {
 	both := []int{2, 1}
 	f.Is("round over two lanes", f.readRound(dialect.Round{Lanes: both}), all)
 	f.Is("round over one lane", f.readRound(dialect.Round{Lanes: []int{2}}), "p q | more []")
+	f.Is("round over one lane, with a blocked key", f.readRound(dialect.Round{Lanes: []int{1}}), "a1 b1* c1 x y | more []")
 	f.Is("round over one lane, with skipped rows", f.readRound(dialect.Round{Lanes: []int{1}, Rows: 2, Skip: f.Refs("a1", "c1", "p")}), "b1* x | more [1]")
 	f.Is("round over the first and the last lane", f.readRound(dialect.Round{Lanes: []int{0, 3}}), "low | high | more []")
 	f.Is("round over no lanes", f.readRound(dialect.Round{}), "| more []")
@@ -123,7 +124,8 @@ func (f *Fixture) readRound(r dialect.Round) string {
 			topics []string
 			bytes  int64
 		)
-		for _, row := range got {
+		for i, row := range got {
+			f.Is(what+", content of "+row.Topic, row.Blocked || Same(row.Message, ready[i].Message), true)
 			bytes += int64(len(row.Headers) + len(row.Payload))
 			if row.Blocked {
 				row.Topic += "*"
