@@ -100,9 +100,10 @@ const (
 	partitionWork = 3 * time.Second
 )
 
-// bounded sets a transaction's timeouts and time format.
+// bounded sets a transaction's timeouts and time format. It turns JIT off, because the planner expects
+// missingDaysSQL to search done for a thousand days.
 func bounded(lock, work time.Duration) string {
-	return fmt.Sprintf("SET LOCAL lock_timeout = %d; SET LOCAL statement_timeout = %d; SET LOCAL TimeZone = 'UTC'; SET LOCAL DateStyle = 'ISO, YMD'",
+	return fmt.Sprintf("SET LOCAL lock_timeout = %d; SET LOCAL statement_timeout = %d; SET LOCAL TimeZone = 'UTC'; SET LOCAL DateStyle = 'ISO, YMD'; SET LOCAL jit = off",
 		lock.Milliseconds(), work.Milliseconds())
 }
 

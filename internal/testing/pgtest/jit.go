@@ -2,6 +2,7 @@ package pgtest
 
 import (
 	"slices"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -9,7 +10,7 @@ import (
 )
 
 // CheckNoJIT checks that no frequent statement looks expensive enough for JIT: in tables without statistics,
-// with a small backlog, and with millions of rows in many lanes.
+// with a small backlog, with millions of rows in many lanes, and with partitions.
 func CheckNoJIT(f *storetest.Fixture) {
 	const threshold = 100_000 // the default of jit_above_cost
 	explain := Explain(f)
@@ -39,10 +40,13 @@ func CheckNoJIT(f *storetest.Fixture) {
 	}
 	f.Exec(`UPDATE pg_class SET relpages = 1, reltuples = $1::int WHERE oid = '{lane}'::regclass`, dialect.MaxLanes)
 	check("large tables")
+
+	f.OK(second(f.Store.(dialect.Partitioner).PartitionDone(f.Context(), f.DB)))
+	check("partitions")
 	f.Is("the session's setting", f.List(`SHOW jit`), before)
 }
 
-// largeSearches returns the operations whose estimate depends on a limit, with limits at or above their defaults.
+// largeSearches returns the operations that may expect many rows, with limits at or above their defaults.
 func largeSearches(f *storetest.Fixture) []operation {
 	ctx, db, s := f.Context(), f.DB, f.Store
 	const batch = 5000
@@ -59,6 +63,8 @@ func largeSearches(f *storetest.Fixture) []operation {
 		{name: "Due", run: func() error { return second(s.Due(ctx, db, 1, dialect.Limit{Rows: batch, Depth: 63})) }},
 		{name: "ReadRound", run: round(0, 1, 2, 3)},
 		{name: "ReadRound of one lane", run: round(1)},
+		{name: "Replayable", run: func() error { return third(s.Replayable(ctx, db, dialect.Filter{All: true}, nil, 1000)) }},
+		{name: "KeepPartitions", run: func() error { return second(s.(dialect.Partitioner).KeepPartitions(ctx, db, time.Hour)) }},
 		{name: "ViewDone", run: func() error { return second(s.(dialect.Viewer).ViewDone(ctx, db, batch)) }},
 		{name: "ViewReasons", run: func() error { return second(s.(dialect.Viewer).ViewReasons(ctx, db, batch)) }},
 	}
