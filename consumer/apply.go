@@ -130,8 +130,9 @@ func (c *Consumer) transact(ctx context.Context, t *transaction) error {
 		end := c.budget.pacer.begin(ctx)
 		defer end()
 	}
-	t.step = c.trail(ctx).Next()
-	if err := t.run(handling.WithTimeout(ctx)); err != nil {
+	ctx = handling.WithTimeout(ctx)
+	t.step = c.nextStep(ctx)
+	if err := t.run(ctx); err != nil {
 		timedOut := late != nil && errors.Is(context.Cause(ctx), late)
 		if timedOut && !errors.Is(err, late) {
 			err = fmt.Errorf("%w: %w", late, err)

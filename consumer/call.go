@@ -7,9 +7,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -61,7 +59,7 @@ func (t *transaction) callShared(ctx context.Context, i int) error {
 	return t.call(own, t.messages[i:i+1]) //nolint:contextcheck // it ends with ctx
 }
 
-// call calls the handler, and turns its panic into an error. It also fails if open rows would stall the next statement.
+// call calls the handler, and turns its panic into an error.
 func (t *transaction) call(ctx context.Context, messages []relay.Message) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -69,14 +67,7 @@ func (t *transaction) call(ctx context.Context, messages []relay.Message) (err e
 		}
 	}()
 	t.ran = true
-	err = t.handler.run(context.WithValue(ctx, messagesKey{}, messages), t.tx, messages)
-	if err != nil {
-		return err
-	}
-	if staller, ok := dialect.As[optional.Staller](t.consumer.outbox.Store()); ok {
-		return staller.CheckRows(t.end)
-	}
-	return nil
+	return t.handler.run(context.WithValue(ctx, messagesKey{}, messages), t.tx, messages)
 }
 
 type panicError struct {

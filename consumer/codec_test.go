@@ -80,6 +80,15 @@ func TestTombstoneReachesItsHandler(t *testing.T) {
 	f.deliver("use Event[*int64]", outbox.Message{Type: stepped.Type})
 }
 
+func TestTombstoneDiesIfItsHandlerExpectsAValue(t *testing.T) {
+	f := newFixture(t, consumer.Config{})
+	consumer.Handle(f.Consumer, outbox.Event[*int64]{Type: "set"}, func(_ context.Context, _ *sql.Tx, n *int64) error {
+		*n++
+		return nil
+	})
+	f.deliver("nil pointer dereference", outbox.Message{Type: "set"})
+}
+
 func TestCodecsOutageDoesNotFailAWholeBatch(t *testing.T) {
 	f := newFixture(t, consumer.Config{})
 	event := outbox.Event[int64]{Type: "coded", Codec: &flakyCodec{consumer.Unavailable(errors.New("one schema is away")), 1}}

@@ -65,6 +65,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/trail"
@@ -122,7 +123,9 @@ type Consumer struct {
 	outbox     *outbox.Outbox
 	inbox      *inbox.Inbox
 	records    trail.Inbox
-	usesFlags  bool // transactions write flags; see early.go
+	lease      time.Duration
+	flagUse    flagUse
+	stalls     bool // the store is an optional.Staller
 	receiver   *receive.Receiver
 	handlers   map[string]*handler
 	skipped    handler // for types that are skipped at once
@@ -200,12 +203,13 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
-	if _, err := relay.New(o, c, c.cfg.Relay); err != nil {
+	r, err := relay.New(o, c, c.cfg.Relay)
+	if err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
-	if verifier, ok := dialect.As[dialect.Verifier](o.Store()); ok {
-		c.usesFlags = verifier.CommitsEarly()
-	}
+	c.lease = r.Config().Lease
+	_, c.stalls = dialect.As[optional.Staller](o.Store())
+	c.flagUse = c.chooseFlagUse()
 	startup.WarnWithout[dialect.Verifier](log, o.Store(), "a failover or a handler's early commit can lose or reorder effects")
 	c.budget = joinBudget(o)
 	c.skipped.begin = untyped(c.begin)

@@ -31,9 +31,29 @@ var (
 	errLastCommit = errors.New("the rest of its writes could not be committed")
 )
 
+// A flagUse says what a consumer does with flags.
+type flagUse int
+
+const (
+	ignoresFlags flagUse = iota
+	readsFlags           // no statement may follow a handler, but 0.5.0 has written flags
+	writesFlags
+)
+
+func (c *Consumer) chooseFlagUse() flagUse {
+	verifier, ok := dialect.As[dialect.Verifier](c.outbox.Store())
+	switch {
+	case !ok || !verifier.CommitsEarly():
+		return ignoresFlags
+	case c.stalls:
+		return readsFlags
+	}
+	return writesFlags
+}
+
 // flags returns the flags of the ids, or nil if the engine needs none.
 func (c *Consumer) flags(ids []string) (flags []string) {
-	if c.usesFlags {
+	if c.flagUse != ignoresFlags {
 		for _, id := range ids {
 			flags = append(flags, flagPrefix+id)
 		}
@@ -41,9 +61,44 @@ func (c *Consumer) flags(ids []string) (flags []string) {
 	return flags
 }
 
+// insertWithFlags is like [transaction.insert] for t.ids and their flags. It fails with [errUnfinished] if a flag remains.
+func (t *transaction) insertWithFlags(ctx context.Context, tx dialect.Tx) (isNew []bool, err error) {
+	c := t.consumer
+	ids := t.ids
+	if c.flagUse == writesFlags {
+		ids = slices.Concat(ids, t.flags)
+	}
+	isNew, err = t.insert(ctx, tx, ids)
+	if err != nil {
+		return nil, err
+	}
+	if slices.Contains(isNew[len(t.ids):], false) {
+		return nil, once.Refuse(errUnfinished)
+	}
+	if c.flagUse == readsFlags && slices.Contains(isNew, false) {
+		return isNew, t.checkOldFlags(ctx, tx)
+	}
+	return isNew, nil
+}
+
+// checkOldFlags fails with [errUnfinished] if a message has a flag. It deletes instead of reading, because a library's
+// transaction need not have queries. The rollback undoes that.
+func (t *transaction) checkOldFlags(ctx context.Context, tx dialect.Tx) error {
+	for part := range slices.Chunk(t.flags, dialect.MaxList) {
+		none, err := t.consumer.forget(ctx, tx, t.consumer.cfg.Name, part)
+		if err != nil {
+			return err
+		}
+		if !none {
+			return once.Refuse(errUnfinished)
+		}
+	}
+	return nil
+}
+
 // deleteFlags deletes the flags after the handler has succeeded.
 func (t *transaction) deleteFlags(ctx context.Context, tx dialect.Tx) error {
-	if t.flags == nil {
+	if t.consumer.flagUse != writesFlags {
 		return nil
 	}
 	missing, err := t.consumer.forget(ctx, tx, t.consumer.cfg.Name, t.flags)
@@ -52,19 +107,29 @@ func (t *transaction) deleteFlags(ctx context.Context, tx dialect.Tx) error {
 		return cmp.Or(context.Cause(ctx), once.ErrEnded)
 	case missing:
 		return once.ErrRolledBack
+	case err != nil && ctx.Err() == nil: // the driver reports open rows as a broken connection
+		return fmt.Errorf("the statement after the handler failed: %w; if the handler left rows open, close each sql.Rows and scan each sql.Row", err)
 	}
 	return err
+}
+
+// intact is [once.Job.Intact].
+func (t *transaction) intact() bool {
+	if !t.ran || len(t.fresh) == 0 {
+		return true
+	}
+	return t.consumer.flagUse == writesFlags // deleteFlags has found them
+}
+
+// glance is [once.Job.Glance].
+func (t *transaction) glance(ctx context.Context) bool {
+	c := t.consumer
+	return once.Glance(ctx, c.outbox.Store(), c.outbox.DB(), c.cfg.Name, t.firstFreshID())
 }
 
 // kept is [once.Job.Kept].
 func (t *transaction) kept(ctx context.Context, tx dialect.Tx) (bool, error) {
 	c := t.consumer
-	if !t.ran || len(t.fresh) == 0 {
-		return true, nil
-	}
-	if c.usesFlags { // deleteFlags has found them
-		return true, nil
-	}
 	return once.Sees(ctx, c.outbox.Store(), tx, c.cfg.Name, t.firstFreshID())
 }
 
@@ -75,7 +140,7 @@ func (t *transaction) finished(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	recorded, err := c.recorded(ctx, t.firstFreshID())
-	if !recorded || !c.usesFlags {
+	if !recorded || c.flagUse != writesFlags {
 		return recorded, err
 	}
 	flagged, err := c.recorded(ctx, flagPrefix+t.firstFreshID())
@@ -152,7 +217,7 @@ func (t *transaction) resolveEarlyCommit(ctx context.Context, job *once.Job, err
 func (t *transaction) acceptEarlyCommit(ctx context.Context) error {
 	c := t.consumer
 	c.notes.add(ctx, "the handler ended its transaction: leave commit and rollback to the consumer", &t.messages[0])
-	if t.flags == nil {
+	if c.flagUse != writesFlags {
 		return nil
 	}
 	return sqltx.Run(ctx, c.outbox.Dialect(), c.outbox.DB(), nil, func(tx *sql.Tx) error {
@@ -176,7 +241,7 @@ func (t *transaction) rejectEarlyCommit(ctx context.Context, cause error) error 
 // committed reports whether the transaction has committed its records.
 func (t *transaction) committed(ctx context.Context, job *once.Job) (bool, error) {
 	c := t.consumer
-	if c.usesFlags {
+	if c.flagUse == writesFlags {
 		return c.recorded(ctx, flagPrefix+t.firstFreshID())
 	}
 	recorded, err := c.recorded(ctx, t.firstFreshID())
@@ -188,8 +253,11 @@ func (t *transaction) committed(ctx context.Context, job *once.Job) (bool, error
 	if !errors.Is(err, errors.ErrUnsupported) {
 		return ours, err
 	}
-	if t.err == nil {
-		return t.ended, nil
+	if t.err == nil && t.ended {
+		return true, nil
+	}
+	if t.err == nil && c.flagUse == ignoresFlags { // no ordinary statement commits
+		return false, nil
 	}
 	// The record may be that of the lane's next owner. That of a stalled earlier owner raises a false alarm.
 	owns := handling.CallOf(ctx).Owns

@@ -3,7 +3,6 @@ package consumer
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"slices"
@@ -33,7 +32,6 @@ type transaction struct {
 	began  time.Time
 	cancel context.CancelCauseFunc // rolls a batch back
 	tx     any                     // what the handler gets
-	end    driver.Tx               // what ends tx
 	ids    []string                // the messages' ids, sorted and distinct
 	flags  []string                // their flags, if the engine needs any
 	fresh  []int                   // the indexes of the messages that were new
@@ -52,8 +50,8 @@ func (t *transaction) run(ctx context.Context) error {
 		defer t.cancel(nil)
 	}
 	job := once.Job{
-		Dialect: c.outbox.Dialect(), Store: c.outbox.Store(), Tries: once.Tries, GivesUp: t.givesUp,
-		Begin: t.begin, Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept,
+		Dialect: c.outbox.Dialect(), Store: c.outbox.Store(), DB: c.outbox.DB(), Tries: once.Tries, GivesUp: t.givesUp,
+		Begin: t.begin, Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept, Glance: t.glance, Intact: t.intact,
 	}
 	handled, err := job.Do(ctx)
 	if !t.ran && err != nil && job.Dialect.Classify(err) == dialect.ReadOnly {
@@ -89,7 +87,6 @@ func (t *transaction) begin(ctx context.Context) (dialect.Tx, error) {
 		return nil, err
 	}
 	t.tx = tx
-	t.end = sqltx.End(own)
 	return sqltx.Join(sqltx.Unwrap(own), &watchedTx{Tx: own, of: t}), nil
 }
 
@@ -116,13 +113,9 @@ func (t *transaction) record(ctx context.Context, tx dialect.Tx) (bool, error) {
 		}
 		advanced = true
 	}
-	isNew, err := t.insert(ctx, tx, slices.Concat(t.ids, t.flags))
+	isNew, err := t.insertWithFlags(ctx, tx)
 	if err != nil {
 		return false, err
-	}
-	flagRemains := slices.Contains(isNew[len(t.ids):], false)
-	if flagRemains {
-		return false, once.Refuse(errUnfinished)
 	}
 	var fresh []int
 	for i, id := range t.ids {
@@ -134,6 +127,9 @@ func (t *transaction) record(ctx context.Context, tx dialect.Tx) (bool, error) {
 		return false, nil // t.fresh stays, in case an earlier commit of ours wrote these records
 	}
 	slices.Sort(fresh)
+	if err := t.step.BeforeHandler(ctx, tx); err != nil {
+		return false, err
+	}
 	t.fresh = fresh
 	return true, nil
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/once"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
@@ -153,6 +152,7 @@ func (in *Inbox) Handle(ctx context.Context, db *sql.DB, consumer, messageID str
 		Kept: func(ctx context.Context, tx dialect.Tx) (bool, error) {
 			return once.Sees(ctx, in.store, tx, consumer, messageID)
 		},
+		Glance: func(ctx context.Context) bool { return once.Glance(ctx, in.store, db, consumer, messageID) },
 	}, f)
 }
 
@@ -164,6 +164,7 @@ func (in *Inbox) handle(ctx context.Context, db *sql.DB, job once.Job, f func(ct
 	var open *sql.Tx
 	job.Dialect = in.dialect
 	job.Store = in.store
+	job.DB = db
 	job.Tries = in.cfg.Tries
 	job.Begin = func(ctx context.Context) (dialect.Tx, error) {
 		tx, end, err := dialect.Begin(ctx, in.dialect, db, in.cfg.TxOptions)
@@ -171,9 +172,6 @@ func (in *Inbox) handle(ctx context.Context, db *sql.DB, job once.Job, f func(ct
 		return sqltx.Join(tx, end), err
 	}
 	job.Effect = func(ctx context.Context, _ dialect.Tx) error { return f(ctx, open) }
-	if _, stalls := dialect.As[optional.Staller](in.store); stalls { // f may leave rows open
-		job.Kept = func(context.Context, dialect.Tx) (bool, error) { return false, errors.ErrUnsupported }
-	}
 	return job.Do(ctx)
 }
 

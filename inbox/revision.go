@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/once"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -70,6 +71,10 @@ func (in *Inbox) HandleNext(ctx context.Context, db *sql.DB, consumer, key strin
 			// Revision 0 is never the next, so this only reads.
 			last, err := reviser.Advance(ctx, tx, consumer, dialect.Revision{Key: key, KeyHash: at.KeyHash})
 			return last >= revision, err
+		},
+		Glance: func(ctx context.Context) bool {
+			glancer, ok := dialect.As[optional.ProgressGlancer](in.store)
+			return ok && glancer.GlanceProgress(ctx, db, consumer, at)
 		},
 	}, f)
 }

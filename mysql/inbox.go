@@ -11,7 +11,12 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ optional.Recorder = (*store)(nil)
+var (
+	_ optional.Recorder        = (*store)(nil)
+	_ optional.Interleaver     = (*store)(nil)
+	_ optional.Glancer         = (*store)(nil)
+	_ optional.ProgressGlancer = (*store)(nil)
+)
 
 // Record inserts the message id for the consumer. A duplicate fails only the statement and
 // leaves the transaction usable.
@@ -60,6 +65,9 @@ func (s *store) deleteIDs(ctx context.Context, tx dialect.Tx, consumer string, i
 	return changeList(ctx, tx, s.sql.purgeInbox, list)
 }
 
+// Interleaves implements [optional.Interleaver]. The driver closes a connection that gets a statement while rows are open.
+func (*store) Interleaves(*sql.DB) bool { return false }
+
 // CommitsEarly implements [dialect.Verifier].
 func (*store) CommitsEarly() bool { return true }
 
@@ -79,6 +87,26 @@ func (s *store) insertIDs(ctx context.Context, tx dialect.Tx, consumer string, i
 func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {
 	err = sqlstore.Row(ctx, db, read, []any{&recorded}, s.sql.recorded, []byte(consumer), []byte(messageID))
 	return recorded, err
+}
+
+// Glance implements [optional.Glancer].
+func (s *store) Glance(ctx context.Context, db dialect.DB, consumer, id string) bool {
+	return glance(ctx, db, s.sql.recorded, []byte(consumer), []byte(id)) > 0
+}
+
+// GlanceProgress implements [optional.ProgressGlancer].
+func (s *store) GlanceProgress(ctx context.Context, db dialect.DB, consumer string, at dialect.Revision) bool {
+	return glance(ctx, db, s.sql.progress, []byte(consumer), at.KeyHash, []byte(at.Key)) >= at.Number
+}
+
+// glance selects a number without a transaction. It returns 0 if there is no row, or if the query fails.
+func glance(ctx context.Context, db dialect.DB, query string, args ...any) int64 {
+	var n sql.Null[int64]
+	_, _ = withoutTx(ctx, db, func(c *sql.Conn) (autocommit bool, err error) {
+		err = c.QueryRowContext(ctx, "SELECT @@autocommit, ("+query+")", args...).Scan(&autocommit, &n)
+		return autocommit, err
+	})
+	return n.V
 }
 
 func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,8 +17,9 @@ import (
 )
 
 var (
-	_ optional.Recorder = (*store)(nil)
-	_ optional.Tracker  = (*store)(nil)
+	_ optional.Recorder    = (*store)(nil)
+	_ optional.Interleaver = (*store)(nil)
+	_ optional.Tracker     = (*store)(nil)
 )
 
 func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID string) (fresh bool, err error) {
@@ -60,9 +63,11 @@ func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, i
 	return sqlstore.Among(ids, fresh), err
 }
 
-// Survives implements [optional.Tracker].
+// Survives implements [optional.Tracker]. Its statement has no arguments, so pgx uses the simple protocol. A prepared
+// statement would overwrite the reader of any open rows, and the commit would fail.
 func (s *store) Survives(ctx context.Context, tx dialect.Tx, id int64) (bool, error) {
-	n, err := exec(ctx, tx, s.sql.survives, id)
+	statement := strings.ReplaceAll(s.sql.survives, "$1", strconv.FormatInt(id, 10))
+	n, err := exec(ctx, tx, statement)
 	return n == 1, err
 }
 
@@ -70,6 +75,14 @@ func (s *store) Survives(ctx context.Context, tx dialect.Tx, id int64) (bool, er
 func (s *store) Committed(ctx context.Context, db dialect.DB, id int64) (bool, error) {
 	return query1(ctx, s.on(db), []any{new(int)}, s.sql.committed, id)
 }
+
+// NoTransaction implements [optional.Tracker]. Only lib/pq refuses such a commit, and its error has no type.
+func (*store) NoTransaction(err error) bool {
+	return strings.HasSuffix(err.Error(), "unexpected transaction status idle")
+}
+
+// Interleaves implements [optional.Interleaver]. While rows are open, pgx refuses [store.Survives] without sending it.
+func (*store) Interleaves(db *sql.DB) bool { return isPgx(db) }
 
 // RecordedAll implements [optional.Recorder].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {

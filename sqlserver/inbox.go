@@ -28,7 +28,22 @@ func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID
 	return recorded, err
 }
 
-var _ optional.Recorder = (*store)(nil)
+var (
+	_ optional.Recorder    = (*store)(nil)
+	_ optional.Interleaver = (*store)(nil)
+	_ optional.Glancer     = (*store)(nil)
+	_ optional.Staller     = (*store)(nil)
+)
+
+// StallsOnOpenRows implements [optional.Staller]. Before go-mssqldb reads a reply, it waits until it has read the
+// previous one, and ignores its context.
+func (*store) StallsOnOpenRows() {}
+
+// Glance implements [optional.Glancer]. The statement's hints override the session's isolation level.
+func (s *store) Glance(ctx context.Context, db dialect.DB, consumer, id string) bool {
+	n, err := dialect.LookUp(ctx, db, s.sql.recorded, hash(consumer), hash(id))
+	return err == nil && n.V > 0
+}
 
 // RecordAll implements [optional.Recorder].
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
@@ -73,6 +88,9 @@ func inboxEntries(consumer string, ids []string) []inboxEntry {
 	}
 	return list
 }
+
+// Interleaves implements [optional.Interleaver].
+func (*store) Interleaves(*sql.DB) bool { return false }
 
 // CommitsEarly implements [dialect.Verifier].
 func (*store) CommitsEarly() bool { return true }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -21,6 +22,7 @@ const Tries = 5
 type Job struct {
 	Dialect dialect.Dialect
 	Store   dialect.Store
+	DB      *sql.DB
 	// Tries is the most runs.
 	Tries int
 	// GivesUp, if set, reports whether to leave a conflict to the caller, although tries remain.
@@ -33,8 +35,12 @@ type Job struct {
 	IsSet func(context.Context) (bool, error)
 	// Effect runs if the mark is new.
 	Effect func(context.Context, dialect.Tx) error
-	// Kept reports whether the transaction still sees the mark after the effect. If it fails, IsSet decides after the commit.
+	// Kept reports whether a transaction sees the mark.
 	Kept func(context.Context, dialect.Tx) (bool, error)
+	// Glance is a cheaper IsSet that may miss the mark.
+	Glance func(context.Context) bool
+	// Intact, if set, reports whether the effect is known to have kept the mark.
+	Intact func() bool
 
 	txID int64 // of the last transaction that set the mark, if the store is an optional.Tracker
 }
@@ -114,7 +120,7 @@ func (j *Job) attempt(ctx context.Context) (at stage, fresh bool, err error) {
 
 // commit commits tx through end, and makes sure that the mark is part of it.
 func (j *Job) commit(ctx context.Context, tx, end dialect.Tx) (stage, error) {
-	kept, unsure := j.kept(ctx, tx)
+	kept, unsure := j.keptBeforeCommit(ctx, tx)
 	if unsure == nil && !kept {
 		return handling, ErrRolledBack
 	}
@@ -129,14 +135,13 @@ func (j *Job) commit(ctx context.Context, tx, end dialect.Tx) (stage, error) {
 		return handling, context.Cause(ctx)
 	case errors.Is(err, sql.ErrTxDone):
 		return handling, ErrEnded
-	case err != nil, unsure == nil:
+	case unsure == nil, err != nil && !j.noTransaction(err):
 		return committing, err
 	}
-	kept, unsure = j.readBack(ctx)
-	if unsure == nil && !kept {
-		return handling, ErrRolledBack
+	if j.rolledBack(ctx) {
+		return handling, fmt.Errorf("the record is missing after the commit: either a failover has just lost that commit, or %w", ErrRolledBack)
 	}
-	return committing, nil
+	return committing, err
 }
 
 // readBack asks a fresh connection whether the mark was set.

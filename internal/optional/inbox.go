@@ -3,7 +3,6 @@ package optional
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
@@ -24,12 +23,31 @@ type Tracker interface {
 	Survives(ctx context.Context, tx dialect.Tx, id int64) (bool, error)
 	// Committed reports whether the transaction with the id has committed.
 	Committed(ctx context.Context, db dialect.DB, id int64) (bool, error)
+	// NoTransaction reports whether a commit has failed only because a statement had ended the transaction.
+	NoTransaction(err error) bool
+}
+
+// An Interleaver is a store with a driver that open rows can harm. Any other [dialect.Verifier] is taken to be safe.
+type Interleaver interface {
+	// Interleaves reports whether a transaction of db can still commit after it got a statement while it had open rows.
+	// That statement may fail. For a [Tracker], it is that of Survives.
+	Interleaves(db *sql.DB) bool
 }
 
 // A Staller is a store whose driver waits without limit if a transaction gets a statement while it has open rows.
-// A commit closes those rows first.
+// So only the commit, which closes those rows, may follow a handler.
 type Staller interface {
-	// CheckRows returns an error if a statement would stall in the transaction. It returns nil if it cannot tell,
-	// as when end does not come from [dialect.Begin].
-	CheckRows(end driver.Tx) error
+	StallsOnOpenRows()
+}
+
+// A Glancer is a store that can look for a record with fewer statements than [dialect.Inbox.Recorded] needs.
+type Glancer interface {
+	// Glance reports whether it has found the committed record. It may miss it, as after an error.
+	Glance(ctx context.Context, db dialect.DB, consumer, id string) bool
+}
+
+// A ProgressGlancer is like a [Glancer] for [dialect.Reviser.Progress].
+type ProgressGlancer interface {
+	// GlanceProgress reports whether it has found the key at the revision, or past it.
+	GlanceProgress(ctx context.Context, db dialect.DB, consumer string, at dialect.Revision) bool
 }

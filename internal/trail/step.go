@@ -14,6 +14,7 @@ import (
 // A Step is a transaction that follows a trail. Its checks fail with [dialect.ErrStale]. A nil Step checks nothing.
 type Step struct {
 	trail   *Trail
+	lease   dialect.Lease // zero if a mark proves it
 	follows []string
 	checked bool   // the transaction has seen the lease and those records
 	mark    string // what Mark has written
@@ -26,7 +27,21 @@ func (t *Trail) Next() *Step {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return &Step{trail: t, follows: slices.Clone(t.ids)}
+	return &Step{trail: t, lease: t.lease, follows: slices.Clone(t.ids)}
+}
+
+// NextPastLease is like [Trail.Next], for a handler during which another instance may take the lane. If the lease were checked
+// after the handler, the instances would roll each other back for ever. So a mark proves it beforehand.
+func (t *Trail) NextPastLease(ctx context.Context) *Step {
+	if t == nil || !t.checksLast() {
+		return t.Next()
+	}
+	marked := t.mark(ctx)
+	step := t.Next()
+	if marked {
+		step.lease = dialect.Lease{}
+	}
+	return step
 }
 
 // Check checks the trail with a statement of its own.
@@ -34,7 +49,7 @@ func (s *Step) Check(ctx context.Context, tx dialect.Tx) error {
 	if s == nil {
 		return nil
 	}
-	err := s.verify(ctx, tx, s.trail.lease)
+	err := s.verify(ctx, tx, s.lease)
 	s.checked = err == nil
 	return err
 }
@@ -63,12 +78,21 @@ func (s *Step) Begin(ctx context.Context, tx dialect.Tx, id string) (fresh []boo
 	if !ok || len(s.follows) > dialect.MaxList {
 		return nil, nil
 	}
-	isNew, err := recorder.RecordAfter(ctx, tx, dialect.Witness{Lease: s.trail.lease, Consumer: in.Consumer, IDs: s.follows}, id)
+	isNew, err := recorder.RecordAfter(ctx, tx, dialect.Witness{Lease: s.lease, Consumer: in.Consumer, IDs: s.follows}, id)
 	if errors.Is(err, dialect.ErrCannotRead) {
 		return nil, nil
 	}
 	s.checked = isNew
 	return []bool{isNew}, err
+}
+
+// BeforeHandler makes up for a check that [Step.Begin] has skipped, as after a duplicate. Then no statement need follow the
+// handler, which may leave rows open. It leaves the check to [Step.End] if the engine never checks in Begin.
+func (s *Step) BeforeHandler(ctx context.Context, tx dialect.Tx) error {
+	if s == nil || s.trail.checksLast() {
+		return nil
+	}
+	return s.End(ctx, tx)
 }
 
 // End checks the trail after the handler, if [Step.Begin] could not. A query before the handler would fix its snapshot too early.

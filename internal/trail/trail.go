@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -58,20 +59,32 @@ func (t *Trail) In(in *Inbox) *Trail {
 	return t
 }
 
+// checksLast reports whether a transaction checks the trail only after its handler.
+func (t *Trail) checksLast() bool {
+	_, first := dialect.As[optional.VerifyingRecorder](t.inbox.Store)
+	return !first
+}
+
 // Found adds records that another transaction had written. They may be old, so they prove no others.
 func (t *Trail) Found(ctx context.Context, ids ...string) {
 	if t == nil {
 		return
 	}
 	length := t.replace(nil, ids...)
-	if length <= maxLength {
-		return
+	if length > maxLength {
+		t.mark(ctx) // if it fails, the trail stays long, which is safe
 	}
+}
+
+// mark replaces the trail's records with a mark, and reports whether it has.
+func (t *Trail) mark(ctx context.Context) bool {
 	step := t.Next()
 	err := sqltx.Run(ctx, t.inbox.Dialect, t.inbox.DB, nil, func(tx *sql.Tx) error { return step.Mark(ctx, tx) })
-	if err == nil { // otherwise the trail stays long, which is safe
-		step.Marked()
+	if err != nil {
+		return false
 	}
+	step.Marked()
+	return true
 }
 
 // Erase deletes the trail's marks, once nothing follows it any more. Those that it misses stay until the inbox is purged.

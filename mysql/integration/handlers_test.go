@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
@@ -31,6 +33,32 @@ func TestHandlerIgnoresRollback(t *testing.T) {
 		f.Receive(c, "k", 1)
 		f.OK(c.Run(t.Context()))
 		f.Says(f.DeadReasons(c), "after its transaction was rolled back")
+	})
+}
+
+// The inbox reads its record back with one statement, and leaves no transaction open.
+func TestReadBackCost(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		in, err := inbox.New(f.Engine.Dialect, inbox.Config{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix})
+		f.OK(err)
+		for autocommit, want := range map[string]string{"1": "[commit query]", "0": "[commit query exec]"} {
+			var sent []string
+			db := sqlhook.Open(f.Open(with(f.DSN, "autocommit", autocommit)), sqlhook.Hooks{After: func(s sqlhook.Statement, err error) error {
+				sent = append(sent, s.Kind)
+				return err
+			}})
+			defer db.Close()
+			effect := func(context.Context, *sql.Tx) error {
+				sent = nil
+				return nil
+			}
+			_, err = in.Handle(t.Context(), db, "me", autocommit, effect)
+			f.OK(err)
+			f.Is("the statements after Handle's effect", sent, want)
+			_, err = in.HandleNext(t.Context(), db, "me", autocommit, 1, effect)
+			f.OK(err)
+			f.Is("the statements after HandleNext's effect", sent, want)
+		}
 	})
 }
 

@@ -55,6 +55,15 @@ func TestDrivers(t *testing.T) {
 	onEachDriver(t, func(_ *testing.T, f *storetest.Fixture) { pgtest.Everything(f) })
 }
 
+func TestOpenRows(t *testing.T) {
+	long.Nightly(t, "repeats a test of the store suite")
+	onEachDriver(t, func(_ *testing.T, f *storetest.Fixture) { f.CheckOpenRows() })
+}
+
+func TestHiddenRollback(t *testing.T) {
+	onEachDriver(t, func(_ *testing.T, f *storetest.Fixture) { f.CheckHiddenRollback() })
+}
+
 // TestDriversKeepText uses names and values that look like the syntax of SQL or of arrays.
 func TestDriversKeepText(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, f *storetest.Fixture) {

@@ -57,7 +57,8 @@ func testHiddenCommit(f *Fixture) {
 	}
 }
 
-func testHiddenRollback(f *Fixture) {
+// CheckHiddenRollback checks that no message passes as handled after a statement has rolled its transaction back.
+func (f *Fixture) CheckHiddenRollback() {
 	in, err := inbox.New(f.Engine.Dialect, inbox.Config{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix})
 	f.OK(err)
 	for _, statements := range f.endings("ROLLBACK") {

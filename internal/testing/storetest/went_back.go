@@ -105,6 +105,12 @@ func testLostCommit(f *Fixture) {
 
 // testLostClaim takes back the relay's claim, and what the lane's last owner has handled.
 func testLostClaim(f *Fixture) {
+	f.checkLostClaim()
+	f.DB.SetMaxOpenConns(1) // a mark then stands for the lease
+	f.checkLostClaim()
+}
+
+func (f *Fixture) checkLostClaim() {
 	l := f.newLedger()
 	l.deliver(1)
 	l.before = func() {
@@ -116,6 +122,27 @@ func testLostClaim(f *Fixture) {
 	l.deliver(1, 2)
 	l.deliver(1, 2)
 	f.Is("effects", l.effects, "[1 2]")
+}
+
+// testHandlerOutlastsLease takes the lane from a handler that holds its pool's only connection.
+func testHandlerOutlastsLease(f *Fixture) {
+	if f.Engine.Dialect.Capabilities().SingleWriter {
+		f.Skip("nobody can claim a lane during a handler")
+	}
+	db := f.Open(f.DSN)
+	db.SetMaxOpenConns(1)
+	c := f.Consumer(f.Box(db), consumer.Config{Handlers: consumer.Settings{Timeout: time.Hour}})
+	runs := 0
+	consumer.Handle(c, Counted, func(context.Context, *sql.Tx, int) error {
+		runs++
+		if runs == 1 {
+			f.Exec(`UPDATE {lane} SET epoch = epoch + 1, owner = {nobody}, lease_until = {past}`)
+		}
+		return nil
+	})
+	f.Receive(c, "k", 1)
+	f.OK(c.Run(f.Context()))
+	f.Is("runs and done messages", []any{runs, f.Count(`SELECT COUNT(*) FROM {done}`)}, "[1 1]")
 }
 
 // A ledger is a consumer that lists the committed effects of one key.

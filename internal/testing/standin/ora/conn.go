@@ -35,10 +35,6 @@ func (c *conn) Close() error {
 	return nil
 }
 
-func (c *conn) PrepareContext(context.Context, string) (driver.Stmt, error) {
-	return nil, errors.ErrUnsupported
-}
-
 func (c *conn) CheckNamedValue(v *driver.NamedValue) error {
 	return new(goora.Connection).CheckNamedValue(v)
 }

@@ -32,6 +32,7 @@ type session struct {
 	pgTimeout string // the lock timeout that is set on pg
 	prepared  map[string]*pgconn.StatementDescription
 	out       reply
+	nested    bool // the transaction has had a second BEGIN
 
 	// written and waited say what the running statement has done; see hear.
 	written []version
@@ -105,7 +106,7 @@ func (s *session) handle(ctx context.Context, r *request) error {
 			}
 			return s.begin(ctx)
 		case requestCommit:
-			return s.control(ctx, "COMMIT")
+			return s.commit(ctx)
 		}
 		return s.control(ctx, "ROLLBACK")
 	}
@@ -133,6 +134,7 @@ func (s *session) login(ctx context.Context, r *request) (err error) {
 func (s *session) control(ctx context.Context, sql string) error {
 	err := s.pg.Exec(context.WithoutCancel(ctx), sql).Close()
 	if !s.inTx() {
+		s.nested = false
 		s.server.writes.end(s)
 	}
 	return err
@@ -148,6 +150,15 @@ func (s *session) begin(ctx context.Context) error {
 		return s.control(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL standin.trancount = 1")
 	}
 	return s.control(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL standin.trancount = 1")
+}
+
+// commit commits the transaction. In a nested one, it only lowers @@TRANCOUNT.
+func (s *session) commit(ctx context.Context) error {
+	if s.nested {
+		s.nested = false
+		return s.control(ctx, "SET LOCAL standin.trancount = 1")
+	}
+	return s.control(ctx, "COMMIT")
 }
 
 // syncTimeout sets PostgreSQL's lock timeout. It lasts only if it is set between transactions, where no rollback undoes it.
@@ -172,10 +183,13 @@ func (s *session) batch(ctx context.Context, text string, args map[string]value)
 		case verb == "SET":
 			err = s.set(rest)
 		case st.sql == "BEGIN TRANSACTION" && s.inTx():
+			s.nested = true
 			err = s.control(ctx, "SET LOCAL standin.trancount = 2")
 		case st.sql == "BEGIN TRANSACTION":
 			err = s.begin(ctx)
-		case st.sql == "COMMIT", st.sql == "ROLLBACK":
+		case st.sql == "COMMIT":
+			err = s.commit(ctx)
+		case st.sql == "ROLLBACK":
 			err = s.control(ctx, st.sql)
 		default:
 			err = s.atomically(ctx, st, args)
