@@ -15,8 +15,6 @@ import (
 // session returns one session of db and a function that releases it. The session is nil if db cannot provide one.
 func session(ctx context.Context, db dialect.DB) (c *sql.Conn, back func(), err error) {
 	switch db := db.(type) {
-	case *sql.DB:
-		return borrow(ctx, db)
 	case *sql.Conn:
 		return db, func() {}, nil
 	case interface {

@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/url"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -25,6 +27,23 @@ var errDSN = errors.New("dsn cannot be parsed: write it as mysql://user:password
 // driverForm matches a DSN in the driver's format, up to its options. The driver assumes that the last slash precedes
 // the database name, but a file path in an option has slashes too.
 var driverForm = regexp.MustCompile(`(?s)^(?:.*(?:\)|@|@tcp|@unix)|tcp|unix|)/[^/?]*`)
+
+const killOption = "kill_abandoned"
+
+// ownOptions are the options that the driver must not see.
+var ownOptions = []string{login.PasswordFile, "ca", killOption}
+
+// killsAbandoned returns the value of killOption, which is true by default.
+func killsAbandoned(options url.Values) (bool, error) {
+	if !options.Has(killOption) {
+		return true, nil
+	}
+	kills, err := strconv.ParseBool(options.Get(killOption))
+	if err != nil {
+		return false, fmt.Errorf("dsn option %s must be true or false", killOption)
+	}
+	return kills, nil
+}
 
 // parse reads a DSN and the options that it names.
 func parse(dsn string) (*mysql.Config, url.Values, error) {
@@ -65,7 +84,7 @@ func parseDriverForm(head, query string) (*mysql.Config, url.Values, error) {
 	}
 	separator := "?"
 	for pair := range strings.SplitSeq(strings.ReplaceAll(query, "/", "%2F"), "&") {
-		if name, _, _ := strings.Cut(pair, "="); pair == "" || name == login.PasswordFile || name == "ca" {
+		if name, _, _ := strings.Cut(pair, "="); pair == "" || slices.Contains(ownOptions, name) {
 			continue
 		}
 		if err := checkOption(pair); err != nil {

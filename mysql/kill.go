@@ -9,10 +9,13 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/pool"
 )
 
 // This file ends abandoned sessions. When a context ends or a read times out, the driver only closes its socket. The
 // server goes on with the statement and keeps its locks, while the pool opens another session.
+//
+// Only pools from Open do this. It takes a lock in each session, and some proxies never share such a session again.
 
 // A tag is the random name of a user-level lock that one session holds for life. A session's id would not do: after a
 // restart, after a failover or behind a proxy, it may belong to someone else. An empty tag means that there is no lock.
@@ -55,17 +58,17 @@ func firstValue(ctx context.Context, conn driver.QueryerContext, query string) (
 // A killer ends the abandoned sessions of a pool.
 type killer struct {
 	db *sql.DB
-	// connector, if not nil, opens a connection beside the pool, whose own connections may all be blocked.
+	// connector opens a connection beside the pool, whose own connections may all be blocked.
 	connector driver.Connector
 	turn      chan struct{} // admits one such connection at a time
 }
 
-// kill ends the session that has the tag, even if ctx has ended. The session's connection must be out of use for good.
-func (k *killer) kill(ctx context.Context, t tag) {
+// kill ends the session that has the tag. The session's connection must be out of use for good.
+func (k *killer) kill(t tag) {
 	if t == "" {
 		return
 	}
-	ctx, done := context.WithTimeout(context.WithoutCancel(ctx), killTimeout)
+	ctx, done := context.WithTimeout(context.Background(), killTimeout)
 	go func() {
 		defer done()
 		// One statement finds the session and ends it, so both happen on the same server.
@@ -76,11 +79,9 @@ func (k *killer) kill(ctx context.Context, t tag) {
 
 // send repeats a statement until the server answers it, the pool is closed or ctx ends.
 func (k *killer) send(ctx context.Context, statement string) {
-	if k.connector != nil {
-		err := k.sendBeside(ctx, statement)
-		if err == nil || hasNumber(err, 1094) { // ER_NO_SUCH_THREAD
-			return
-		}
+	err := k.sendBeside(ctx, statement)
+	if err == nil || hasNumber(err, 1094) { // ER_NO_SUCH_THREAD
+		return
 	}
 	for try := 1; ctx.Err() == nil; try++ {
 		_, err := k.db.ExecContext(ctx, statement)
@@ -104,6 +105,13 @@ func (k *killer) sendBeside(ctx context.Context, statement string) error {
 	defer func() { _ = db.Close() }()
 	_, err := db.ExecContext(ctx, statement)
 	return err
+}
+
+// openKilling returns a pool of c's connections that ends its abandoned sessions. It sends KILL through beside.
+func openKilling(c, beside driver.Connector) *sql.DB {
+	k := &killer{connector: beside, turn: make(chan struct{}, 1)}
+	k.db = pool.Open(killing{c, k}, isFull)
+	return k.db
 }
 
 // killing is a connector whose connections end their sessions if they are abandoned.
@@ -157,7 +165,7 @@ func (c *tagged) Close() error {
 	abandoned := !c.IsValid()
 	err := c.driverConn.Close()
 	if abandoned && !c.spared {
-		c.killer.kill(context.Background(), c.tag)
+		c.killer.kill(c.tag)
 	}
 	return err
 }

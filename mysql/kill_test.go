@@ -4,7 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"net"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -37,7 +39,8 @@ func TestKillsWhileTheServerIsDown(t *testing.T) {
 			server := new(unreachable)
 			db := sql.OpenDB(server)
 			defer db.Close()
-			conn := &tagged{driverConn: brokenConn{}, killer: &killer{db: db}, tag: "tag"}
+			k := &killer{db: db, connector: server, turn: make(chan struct{}, 1)}
+			conn := &tagged{driverConn: brokenConn{}, killer: k, tag: "tag"}
 			_, _ = conn.BeginTx(ctx, driver.TxOptions{})
 			_ = conn.Close()
 			time.Sleep(time.Hour)
@@ -50,4 +53,37 @@ func TestKillsWhileTheServerIsDown(t *testing.T) {
 			t.Errorf("a spared session causes %d attempts, want none", n)
 		}
 	})
+}
+
+// lockless is a connection to a server that refuses GET_LOCK.
+type lockless struct {
+	product string
+	asked   bool // for a lock
+}
+
+func (l *lockless) QueryContext(_ context.Context, query string, _ []driver.NamedValue) (driver.Rows, error) {
+	if strings.Contains(query, "GET_LOCK") {
+		l.asked = true
+		return nil, errors.ErrUnsupported
+	}
+	return textRow(l.product), nil
+}
+
+type textRow string
+
+func (textRow) Columns() []string { return []string{""} }
+func (textRow) Close() error      { return nil }
+
+func (r textRow) Next(row []driver.Value) error {
+	row[0] = []byte(r)
+	return nil
+}
+
+func TestSessionsWithoutATag(t *testing.T) {
+	for product, asks := range map[string]bool{"(ProxySQL)": false, "a cluster": true} {
+		conn := &lockless{product: product}
+		if got := tagSession(t.Context(), conn); got != "" || conn.asked != asks {
+			t.Errorf("%s: got the tag %q and GET_LOCK %t, want no tag and %t", product, got, conn.asked, asks)
+		}
+	}
 }

@@ -1,9 +1,11 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql/driver"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,30 +22,33 @@ const (
 	readTimeout = 30 * time.Second
 	// margin lets a handler's own timeout come first.
 	margin = 5 * time.Second
+	// longestLimit is a value that every server accepts.
+	longestLimit = 24 * 24 * time.Hour
+	// tableLimit bounds a wait for a table. It ends the abandoned statements that nobody kills.
+	tableLimit = "lock_wait_timeout"
 )
 
 // A sessionLimit is a session variable that holds a number of seconds.
 type sessionLimit struct {
-	name          string
-	least, margin time.Duration
+	name                string
+	least, most, margin time.Duration
 }
 
 var sessionLimits = []sessionLimit{
-	{"innodb_lock_wait_timeout", 10 * time.Second, 0},
-	{"lock_wait_timeout", readTimeout - margin, 0}, // for the sessions of a process that has died
-	{"wait_timeout", 30 * time.Second, margin},
+	{name: "innodb_lock_wait_timeout", least: 10 * time.Second, most: longestLimit},
+	{name: "wait_timeout", least: 30 * time.Second, most: longestLimit, margin: margin},
 }
 
 // seconds returns the value for a handler with the given timeout.
 func (l sessionLimit) seconds(timeout time.Duration) string {
-	const most = 24 * 24 * time.Hour // every server accepts it
-	return strconv.FormatInt(int64(min(max(l.least, timeout+l.margin), most)/time.Second), 10)
+	return strconv.FormatInt(int64(min(max(l.least, timeout+l.margin), l.most)/time.Second), 10)
 }
 
 // limits lists the limits that the DSN leaves to Open.
 type limits struct {
 	read    bool
 	session []sessionLimit
+	table   time.Duration // what to lower tableLimit to, or 0
 }
 
 // statement returns the statement that sets the session's limits for a timeout.
@@ -76,6 +81,11 @@ func (f fitting) Connect(ctx context.Context) (driver.Conn, error) {
 	if !ok || c.config == nil {
 		return inner, nil
 	}
+	c.lowerTableLimit(ctx)
+	if !c.IsValid() {
+		_ = c.Close()
+		return nil, cmp.Or(ctx.Err(), driver.ErrBadConn)
+	}
 	return c, nil
 }
 
@@ -98,6 +108,26 @@ type fitted struct {
 	config  *mysql.Config // the driver reads it before each read from the network
 	limits  limits
 	timeout time.Duration
+}
+
+// lowerTableLimit lowers a new session's tableLimit, if the server allows that. It never raises the server's value.
+func (c *fitted) lowerTableLimit(ctx context.Context) {
+	if c.limits.table == 0 {
+		return
+	}
+	seconds, err := firstValue(ctx, c.driverConn, "SELECT CAST(@@"+tableLimit+" AS BINARY)")
+	if err != nil {
+		return
+	}
+	preset, err := time.ParseDuration(seconds + "s")
+	if err != nil || preset <= c.limits.table {
+		return
+	}
+	limit := sessionLimit{name: tableLimit, least: c.limits.table, most: preset}
+	_, err = c.driverConn.ExecContext(ctx, "SET SESSION "+tableLimit+" = "+limit.seconds(0), nil)
+	if err == nil {
+		c.limits.session = append(slices.Clip(c.limits.session), limit)
+	}
 }
 
 // fit sets the limits for a timeout.

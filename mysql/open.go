@@ -22,7 +22,7 @@ const poolSize = 20
 // mysql://user:password@host:port/database?option=value. Both take the driver's options,
 // and the scheme may be mariadb. Like [sql.Open], it does not connect.
 //
-// Two options are Open's own. The option password_file names a file with the password. Open
+// Open adds options of its own. The option password_file names a file with the password. Open
 // reads it, and so does each new connection, so the password may change while the pool is
 // open. The option ca turns TLS on and names a PEM file with the authorities to trust.
 //
@@ -36,7 +36,8 @@ const poolSize = 20
 // consumer's handler, these defaults grow to fit its timeout.
 //
 // If a context ends or a read times out during a statement, the pool ends that session on the server, over one further
-// connection. So raise readTimeout and lock_wait_timeout for statements that take long.
+// connection. So raise readTimeout for statements that take long. Each session holds a named lock for that purpose,
+// which makes RDS Proxy and Vitess pin it. The option kill_abandoned=false turns the lock and the kill off.
 //
 // If the server has reached a limit on connections, calls wait for those that are open. After
 // five seconds the pool tries to open more, and from then on may keep all its connections idle.
@@ -77,6 +78,13 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 			config.Params[v.name], ours.session = v.seconds(0), append(ours.session, v)
 		}
 	}
+	if !options.Has(tableLimit) && config.ReadTimeout > 0 {
+		ours.table = max(config.ReadTimeout, readTimeout) - time.Second // so that the server's error comes first
+	}
+	kills, err := killsAbandoned(options)
+	if err != nil {
+		return nil, err
+	}
 	source, err := login.Choose(password, options[login.PasswordFile], config.Passwd != "")
 	if err != nil {
 		return nil, err
@@ -85,9 +93,12 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 	if err != nil {
 		return nil, err
 	}
-	k := &killer{connector: connector, turn: make(chan struct{}, 1)}
-	db := pool.Open(killing{fitting{connector, ours}, k}, isFull)
-	k.db = db
+	var db *sql.DB
+	if kills {
+		db = openKilling(fitting{connector, ours}, connector)
+	} else {
+		db = pool.Open(fitting{connector, ours}, isFull)
+	}
 	db.SetMaxOpenConns(poolSize)
 	db.SetMaxIdleConns(poolSize)
 	db.SetConnMaxIdleTime(20 * time.Second) // before the server ends them

@@ -15,6 +15,8 @@ func TestOpenErrors(t *testing.T) {
 		"mysql://me:s3cret%zz@host/db",
 		"mysql://me:s3cret/more@host:x/db",
 		"mysql://me:s3cret@host/db?tls=nowhere",
+		"mysql://me:s3cret@host/db?kill_abandoned=s3cret",
+		"me:s3cret@/db?kill_abandoned",
 		"mysql://me:s3cret@host/db?loc=s3cret",
 		"mysql://me:s3cret@host/db?parseTime=s3cret",
 		"mysql://me:s3cret@host/db?timeout=s3cret;x=%zz",

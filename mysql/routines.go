@@ -69,6 +69,7 @@ const (
 	plainSessionSQL = `SET @outbox_sql_mode = @@SESSION.sql_mode, @outbox_collation = @@SESSION.collation_connection,
     SESSION sql_mode = '', collation_connection = 'utf8mb4_general_ci'`
 	restoreSessionSQL = `SET SESSION sql_mode = @outbox_sql_mode, collation_connection = @outbox_collation`
+	clearVariablesSQL = `SET @outbox_sql_mode = NULL, @outbox_collation = NULL`
 )
 
 // scriptCheckSQL begins a script. Outside a routine, only an invalid setting can raise an error on a condition.
@@ -116,7 +117,7 @@ func (s *store) alterRoutines(ctx context.Context, db dialect.DB, do func(*sql.T
 		err := do(tx)
 		again, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		return cmp.Or(err, sqlstore.Exec(again, tx, restoreSessionSQL))
+		return cmp.Or(err, sqlstore.Exec(again, tx, restoreSessionSQL), sqlstore.Exec(again, tx, clearVariablesSQL))
 	})
 }
 

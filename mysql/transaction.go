@@ -10,7 +10,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// A transaction rolls back when its context ends. Package sql would do that too, but would not say if it failed.
+// A transaction rolls back when its context ends. Package sql would do that too, but in the background, so a
+// program could exit before its abandoned session is killed.
 type transaction struct {
 	ctx  context.Context //nolint:containedctx // as in sql.Tx
 	conn *sql.Conn

@@ -16,8 +16,8 @@ var _ dialect.Beginner = engine{}
 // beginTries is how many broken connections Begin tries, as package sql does.
 const beginTries = 3
 
-// Begin implements [dialect.Beginner]. If a pool's transaction can be neither committed nor rolled back, its session is
-// ended on the server.
+// Begin implements [dialect.Beginner]. If a pool's transaction can be neither committed nor rolled back, its connection is
+// closed. A pool from [Open] then ends the session on the server.
 func (engine) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*sql.Tx, driver.Tx, error) {
 	pool, ok := db.(*sql.DB)
 	if !ok {
@@ -25,7 +25,7 @@ func (engine) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*s
 		return tx, tx, err
 	}
 	for try := 1; ; try++ {
-		conn, back, err := borrow(ctx, pool)
+		conn, back, err := sqlstore.Pin(ctx, pool)
 		if err != nil {
 			return nil, nil, err
 		}

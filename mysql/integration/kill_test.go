@@ -6,7 +6,6 @@ import (
 	"database/sql/driver"
 	"errors"
 	"io"
-	"strings"
 	"testing"
 
 	gomysql "github.com/go-sql-driver/mysql"
@@ -35,37 +34,6 @@ func (f *fixture) openDB(c driver.Connector) *sql.DB {
 	db := sql.OpenDB(c)
 	f.Cleanup(func() { _ = db.Close() })
 	return db
-}
-
-// rewriting is a connector whose connections are no pointers, hide some of the driver's methods, and rewrite queries.
-type rewriting struct {
-	driver.Connector
-	rewrite func(string) string
-}
-
-type basicConn interface {
-	driver.Conn
-	driver.ConnBeginTx
-	driver.ConnPrepareContext
-	driver.ExecerContext
-	driver.QueryerContext
-}
-
-type rewritingConn struct {
-	basicConn
-	rewrite func(string) string
-}
-
-func (r rewriting) Connect(ctx context.Context) (driver.Conn, error) {
-	conn, err := r.Connector.Connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return rewritingConn{conn.(basicConn), r.rewrite}, nil
-}
-
-func (c rewritingConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return c.basicConn.QueryContext(ctx, c.rewrite(query), args)
 }
 
 // writer returns a user that may only read and write. Its DSN lets no timeout end a wait.
@@ -102,47 +70,37 @@ const awaitsTable = `state LIKE '%metadata lock'`
 
 func TestAbandonedSessionsEnd(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
-		for name, open := range map[string]func(string) *sql.DB{
-			"Open":    f.Open,
-			"Plain":   func(dsn string) *sql.DB { return f.openDB(f.plainConnector(dsn)) },
-			"Wrapped": func(dsn string) *sql.DB { return f.openDB(rewriting{f.plainConnector(dsn), strings.Clone}) },
-		} {
-			t.Run(name, func(t *testing.T) {
-				f := f.in(t)
-				user, dsn := f.writer("")
-				db := open(dsn)
-				defer db.Close()
-				db.SetMaxOpenConns(1)
-				c := f.Consumer(f.Box(db), consumer.Config{})
-				var statement string
-				consumer.Handle(c, storetest.Counted, func(ctx context.Context, tx *sql.Tx, _ int) error {
-					_, err := tx.ExecContext(ctx, f.SQL(statement))
-					return err
-				})
-				m := outbox.Message{ID: [16]byte{name[0]}, Topic: "t", Type: storetest.Counted.Type, Payload: []byte("1")}
-				handle := func(ctx context.Context) error { return errors.Join(c.Publish(ctx, []relay.Message{{Message: m}})...) }
+		user, dsn := f.writer("")
+		db := f.Open(dsn)
+		db.SetMaxOpenConns(1)
+		c := f.Consumer(f.Box(db), consumer.Config{})
+		var statement string
+		consumer.Handle(c, storetest.Counted, func(ctx context.Context, tx *sql.Tx, _ int) error {
+			_, err := tx.ExecContext(ctx, f.SQL(statement))
+			return err
+		})
+		m := outbox.Message{ID: [16]byte{1}, Topic: "t", Type: storetest.Counted.Type, Payload: []byte("1")}
+		handle := func(ctx context.Context) error { return errors.Join(c.Publish(ctx, []relay.Message{{Message: m}})...) }
 
-				tables := f.lockTables()
-				f.abandon(user, awaitsTable, handle)
-				f.abandon(user, awaitsTable, func(ctx context.Context) error {
-					_, err := c.Outbox().Stats(ctx)
-					return err
-				})
-				f.abandon(user, awaitsTable, func(ctx context.Context) error {
-					return f.Store.Release(ctx, db, dialect.Lease{Owner: "me"})
-				})
-				f.OK(tables.Close())
+		tables := f.lockTables()
+		f.abandon(user, awaitsTable, handle)
+		f.abandon(user, awaitsTable, func(ctx context.Context) error {
+			_, err := c.Outbox().Stats(ctx)
+			return err
+		})
+		f.abandon(user, awaitsTable, func(ctx context.Context) error {
+			return f.Store.Release(ctx, db, dialect.Lease{Owner: "me"})
+		})
+		f.OK(tables.Close())
 
-				statement = `SELECT BENCHMARK(2000000000, SHA2('long', 512))`
-				f.abandon(user, `info LIKE 'SELECT BENCHMARK%'`, handle)
+		statement = `SELECT BENCHMARK(2000000000, SHA2('long', 512))`
+		f.abandon(user, `info LIKE 'SELECT BENCHMARK%'`, handle)
 
-				statement = `UPDATE {lane} SET epoch = 77`
-				rows := f.Lock(statement)
-				f.abandon(user, `info LIKE '%epoch = 77'`, handle)
-				f.OK(rows.Commit()) // its session was left alone
-				f.OK(handle(t.Context()))
-			})
-		}
+		statement = `UPDATE {lane} SET epoch = 77`
+		rows := f.Lock(statement)
+		f.abandon(user, `info LIKE '%epoch = 77'`, handle)
+		f.OK(rows.Commit()) // its session was left alone
+		f.OK(handle(t.Context()))
 	})
 }
 
@@ -184,25 +142,42 @@ func TestSessionOfAnotherClientStays(t *testing.T) {
 	})
 }
 
-func TestSessionIsTaggedOnce(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		for name, c := range map[string]struct {
-			server  *strings.Replacer
-			queries int
-		}{
-			"directly":        {strings.NewReplacer(), 2},
-			"without locks":   {strings.NewReplacer("GET_LOCK", "NO_SUCH_FUNCTION"), 2},
-			"behind ProxySQL": {strings.NewReplacer("@@version_comment", "'(ProxySQL)'"), 1},
-		} {
-			queries := 0
-			box := f.Box(f.openDB(rewriting{f.plainConnector(f.DSN), func(query string) string {
-				queries++
-				return c.server.Replace(query)
-			}}))
-			for range 5 {
-				f.OK(box.InTx(t.Context(), nil, func(context.Context, *sql.Tx) error { return nil }))
-			}
-			f.Is("queries "+name, queries, c.queries)
+func TestNothingIsLeftInASession(t *testing.T) {
+	const state = `SELECT CONCAT_WS(' ', CONNECTION_ID(), 'locks:', RELEASE_ALL_LOCKS(), @outbox_move, @outbox_sql_mode, @outbox_collation,
+		@@sql_mode, @@collation_connection, @@lock_wait_timeout, @@innodb_lock_wait_timeout, @@wait_timeout, @@time_zone)`
+	onEachEmpty(t, func(t *testing.T, f *fixture) {
+		f.Exec("CREATE DATABASE IF NOT EXISTS {schema}")
+		db := f.openDB(f.plainConnector(f.DSN))
+		db.SetMaxOpenConns(1)
+		var before, after string
+		f.OK(db.QueryRowContext(t.Context(), state).Scan(&before))
+
+		box := f.Box(db)
+		_, err := box.Migrate(t.Context())
+		f.OK(err)
+		m := outbox.Message{ID: [16]byte{1}, Topic: "t", Type: storetest.Counted.Type, Payload: []byte("1")}
+		f.OK(box.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
+			_, err := box.Enqueue(ctx, tx, m)
+			return err
+		}))
+		c := f.Consumer(box, consumer.Config{})
+		consumer.Handle(c, storetest.Counted, func(context.Context, *sql.Tx, int) error { return nil })
+		f.OK(errors.Join(c.Publish(t.Context(), []relay.Message{{Message: m}})...))
+		f.OK(f.Store.Release(t.Context(), db, dialect.Lease{Owner: "me"}))
+
+		f.OK(db.QueryRowContext(t.Context(), state).Scan(&after))
+		f.Is("the session", after, before)
+	})
+}
+
+func TestKillAbandonedOption(t *testing.T) {
+	onEachEmpty(t, func(t *testing.T, f *fixture) {
+		for value, want := range map[string]int{"true": 1, "false": 0} {
+			var locks int
+			f.OK(f.Box(f.Open(with(f.DSN, "kill_abandoned", value))).InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
+				return tx.QueryRowContext(ctx, `SELECT RELEASE_ALL_LOCKS()`).Scan(&locks)
+			}))
+			f.Is("locks with kill_abandoned="+value, locks, want)
 		}
 	})
 }

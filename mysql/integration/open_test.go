@@ -42,12 +42,28 @@ func TestOpenForms(t *testing.T) {
 func TestOpenSettings(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		f := unmigrated(t, server.DSN)
-		for option, preset := range map[string]int{"innodb_lock_wait_timeout": 10, "lock_wait_timeout": 25, "wait_timeout": 30} {
+		for option, preset := range map[string]int{"innodb_lock_wait_timeout": 10, "lock_wait_timeout": 29, "wait_timeout": 30} {
 			for dsn, want := range map[string]int{f.DSN: preset, with(f.DSN, option, "33"): 33} {
 				var seconds int
 				f.OK(f.Open(dsn).QueryRowContext(f.Context(), `SELECT @@`+option).Scan(&seconds))
 				f.Is(option, seconds, want)
 			}
+		}
+	})
+}
+
+func TestTableWaitFollowsTheReadTimeout(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		for options, want := range map[string]int64{
+			"readTimeout=10m": 599,
+			"readTimeout=0":   f.Count(`SELECT @@GLOBAL.lock_wait_timeout`),
+			// Open does not know this spelling, so it stands for a server's own value.
+			"LOCK_WAIT_TIMEOUT=5": 5,
+		} {
+			var seconds int64
+			f.OK(f.Open(without(f.DSN)+"?"+options).QueryRowContext(f.Context(), `SELECT @@lock_wait_timeout`).Scan(&seconds))
+			f.Is("lock_wait_timeout with "+options, seconds, want)
 		}
 	})
 }

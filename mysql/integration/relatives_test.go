@@ -148,8 +148,8 @@ func TestRelativesAreRefusedBeforeDDL(t *testing.T) {
 	})
 }
 
-// identifying matches the statements that identify a server, and the one that tags a new session.
-var identifying = regexp.MustCompile(`@@version|VITESS_SHARDS|'outbox_session_`)
+// identifying matches the statements that identify a server.
+var identifying = regexp.MustCompile(`@@version|VITESS_SHARDS`)
 
 func TestRelativesGetAWarningAndNoFloors(t *testing.T) {
 	onEachEmpty(t, func(t *testing.T, f *fixture) {
