@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/outbox-suite/outbox/internal/optional"
@@ -88,20 +89,45 @@ func onlySource(v reflect.Value) reflect.Value {
 }
 
 // RenewLender implements [optional.Borrower].
-func (s *store) RenewLender(ctx context.Context, db *sql.DB) {
-	if lender := s.adopt(db); lender != nil {
-		lender.Reset()
-		return
-	}
-	if db.Stats().Idle > 0 {
-		return // it keeps its own connections
-	}
-	// There may be a lender that a wrapper hides.
+func (s *store) RenewLender(ctx context.Context, db *sql.DB) (closed int, futile bool) {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
-	for more := true; more; {
-		more = dropReadOnly(ctx, db)
+	if lender := s.adopt(db); lender != nil {
+		if staysReadOnly(ctx, lender) {
+			return 0, true
+		}
+		closed = int(lender.Stat().TotalConns())
+		lender.Reset()
+		return closed, false
 	}
+	if db.Stats().Idle > 0 {
+		return 0, false // it keeps its own connections
+	}
+	// There may be a lender that a wrapper hides.
+	for {
+		dropped, old := dropReadOnly(ctx, db)
+		if dropped {
+			closed++
+		}
+		if !old { // if even a new session only reads, replacing others would not help
+			return closed, false
+		}
+	}
+}
+
+// staysReadOnly reports whether a new connection of lender is known to be read-only. It connects through a copy of the
+// pool, so the application's hooks supply the password and the settings.
+func staysReadOnly(ctx context.Context, lender *pgxpool.Pool) bool {
+	config := lender.Config()
+	config.MinConns, config.MinIdleConns = 0, 0
+	probe, err := pgxpool.NewWithConfig(ctx, config)
+	if err != nil {
+		return false
+	}
+	defer func() { go probe.Close() }() // Close may wait long for a server that does not answer
+	var readOnly bool
+	err = probe.QueryRow(ctx, toPrimary(readOnlySQL), pgx.QueryExecModeExec).Scan(&readOnly, nil)
+	return err == nil && readOnly
 }
 
 // renewTimeout bounds the search for read-only sessions.
@@ -112,20 +138,19 @@ const readOnlySQL = `
 SELECT current_setting('transaction_read_only') = 'on', coalesce(backend_start < now() - interval '1 second', false)
 FROM pg_catalog.pg_stat_activity WHERE pid = pg_backend_pid()`
 
-// dropReadOnly closes db's next session if that only reads, and reports whether to look for more. If even a new session
-// only reads, replacing others would not help.
-func dropReadOnly(ctx context.Context, db *sql.DB) (more bool) {
+// dropReadOnly closes db's next session if that only reads. old reports whether the closed session was older than renewTimeout.
+func dropReadOnly(ctx context.Context, db *sql.DB) (dropped, old bool) {
 	conn, err := db.Conn(ctx)
 	if err != nil {
-		return false
+		return false, false
 	}
 	defer func() { _ = conn.Close() }()
-	var readOnly, old bool
+	var readOnly bool
 	if _, err := query1(ctx, conn, []any{&readOnly, &old}, toPrimary(readOnlySQL)); err != nil || !readOnly {
-		return false
+		return false, false
 	}
 	// A pgxpool closes a connection that returns in a transaction. That works through any wrapper.
 	_ = run(ctx, conn, "BEGIN")
 	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
-	return old
+	return true, old
 }

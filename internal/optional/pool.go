@@ -20,6 +20,7 @@ func (u Usage) Has(n int) bool { return u.Size == 0 || u.InUse+n <= u.Size }
 type Borrower interface {
 	// Lender describes the pool that db borrows from, and reports whether there is one.
 	Lender(db *sql.DB) (Usage, bool)
-	// RenewLender makes that pool replace the connections that a failover has left read-only.
-	RenewLender(ctx context.Context, db *sql.DB)
+	// RenewLender makes that pool replace the connections that a failover has left read-only, and returns their number.
+	// futile reports that it has kept them all, because a new connection is read-only too.
+	RenewLender(ctx context.Context, db *sql.DB) (closed int, futile bool)
 }

@@ -4,27 +4,88 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"runtime"
+	"sync"
+	"time"
+	"weak"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
 )
 
+// A database may stay read-only for hours, and new connections then do not help. So renewals have a rate limit.
+const (
+	// Each closed connection costs connectionCost, and one renewal at most maxCost. That is also the longest pause.
+	connectionCost = 500 * time.Millisecond
+	maxCost        = 10 * time.Second
+	// burst is what a pool may spend at once. A switchover may take several renewals, since each misses the busy connections.
+	burst = 3 * maxCost
+	// futilePause is the pause after a new connection was found to be read-only.
+	futilePause = 2 * time.Second
+	// renewTimeout bounds a renewal, which keeps others from starting.
+	renewTimeout = 5 * time.Second
+)
+
 // Renew replaces the connections of any pool. After a failover, they may lead to a server that only reads.
+// Call it after each such error: it does nothing while the pool is being renewed, or is over its rate limit.
 func Renew(ctx context.Context, s dialect.Store, db *sql.DB) {
-	if b, ok := dialect.As[optional.Borrower](s); ok {
-		b.RenewLender(ctx, db)
+	l := limiterOf(db)
+	if !l.mu.TryLock() {
+		return
 	}
-	closeIdle(ctx, db)
+	defer l.mu.Unlock()
+	if time.Now().Before(l.next) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
+	defer cancel()
+	if b, ok := dialect.As[optional.Borrower](s); ok {
+		closed, futile := b.RenewLender(ctx, db)
+		if futile {
+			l.next = time.Now().Add(futilePause)
+			return
+		}
+		l.spend(closed)
+	}
+	l.spend(closeIdle(ctx, db))
+}
+
+// A limiter is the token bucket for one pool's renewals.
+type limiter struct {
+	mu   sync.Mutex // held during a renewal
+	next time.Time  // the earliest start of a renewal; the time since then is credit
+}
+
+// spend pays for closed connections.
+func (l *limiter) spend(closed int) {
+	if full := time.Now().Add(-burst); l.next.Before(full) {
+		l.next = full
+	}
+	l.next = l.next.Add(min(time.Duration(closed)*connectionCost, maxCost))
+}
+
+// limiters maps a weak pointer to each pool to its limiter, which all of the pool's relays and consumers share.
+var limiters sync.Map
+
+func limiterOf(db *sql.DB) *limiter {
+	key := weak.Make(db)
+	l, known := limiters.LoadOrStore(key, new(limiter))
+	if !known {
+		runtime.AddCleanup(db, limiters.Delete, any(key))
+	}
+	return l.(*limiter)
 }
 
 // closeIdle closes the idle connections that db itself keeps.
-func closeIdle(ctx context.Context, db *sql.DB) {
+func closeIdle(ctx context.Context, db *sql.DB) (closed int) {
 	for range db.Stats().Idle {
 		conn, err := db.Conn(ctx)
 		if err != nil {
-			return
+			break
 		}
 		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 		_ = conn.Close()
+		closed++
 	}
+	return closed
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -138,6 +139,34 @@ func TestLenderOfAServerThatStaysReadOnly(t *testing.T) {
 		if n := pool.Stat().NewConnsCount(); n > 6 {
 			t.Errorf("3 failures open %d connections, want at most 6", n)
 		}
+	})
+}
+
+func TestLenderIsKeptUntilNewSessionsWrite(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		config, err := pgxpool.ParseConfig(f.DSN)
+		f.OK(err)
+		var switched atomic.Bool
+		config.MaxConns = 1
+		config.BeforeConnect = func(_ context.Context, c *pgx.ConnConfig) error {
+			if !switched.Load() {
+				c.RuntimeParams["default_transaction_read_only"] = "on"
+			}
+			return nil
+		}
+		pool, err := pgxpool.NewWithConfig(t.Context(), config)
+		f.OK(err)
+		defer pool.Close()
+		c := f.Consumer(f.Box(stdlib.OpenDBFromPool(pool)), consumer.Config{})
+		consumer.Handle(c, storetest.Counted, handleNothing)
+		for range 20 {
+			f.Is("it costs no attempt", relay.IsUnavailable(publishOne(t.Context(), c, 1)), true)
+		}
+		if n := pool.Stat().NewConnsCount(); n > 10 { // a probe that times out also resets the pool
+			t.Errorf("20 failures open %d connections, want few", n)
+		}
+		switched.Store(true)
+		f.Await("the handler to succeed", func() bool { return publishOne(t.Context(), c, 1) == nil })
 	})
 }
 
