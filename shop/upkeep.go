@@ -181,6 +181,9 @@ func (m *Member) check(ctx context.Context, b *binding) {
 	if !served || ctx.Err() == nil && !m.onlySlow(ctx, err) {
 		m.server.shop.claims.report(m, began, m.inspection.Load(), err)
 	}
+	if errors.Is(err, outbox.ErrNotReady) && m.isReadOnly(ctx, current) {
+		m.seekPrimary(ctx, current)
+	}
 	// A sweep sees neither a migration nor what another process has shelved. A poll does.
 	m.with(func() {
 		if !m.delivering {
