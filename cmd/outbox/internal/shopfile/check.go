@@ -16,6 +16,21 @@ func (s *Served) isPattern() bool { return schemaglob.Is(s.Dialect, s.Schema) }
 // folded returns the schema of s, or else its DSN's, in the form for comparisons.
 func (s *Served) folded() string { return schemaglob.Fold(s.Dialect, cmp.Or(s.Schema, s.site.Schema)) }
 
+// stated is like folded, but does not take an Oracle user for a schema. A logon trigger may choose another.
+func (s *Served) stated() string {
+	if s.Schema == "" && s.Server.Engine.Name == "oracle" {
+		return ""
+	}
+	return s.folded()
+}
+
+// mayBeName reports whether a receiver may take the schema of s literally. SQL Server and Oracle had names with brackets
+// before they had patterns.
+func (s *Served) mayBeName() bool {
+	engine := s.Server.Engine.Name
+	return (engine == "sqlserver" || engine == "oracle") && !strings.ContainsAny(s.Schema, "*?")
+}
+
 func (s *Served) samePrefix(other *Served) bool {
 	return cmp.Or(s.Prefix, outbox.DefaultPrefix) == cmp.Or(other.Prefix, outbox.DefaultPrefix)
 }

@@ -84,3 +84,28 @@ outboxes: {tenants: {dsn: 'oracle://relay:p@db.invalid:1/x', schema: t*}, own: {
 		}
 	}
 }
+
+func TestSchemasAreNotGuessed(t *testing.T) {
+	t.Parallel()
+	const (
+		oracle    = "dsn: 'oracle://app:p@127.0.0.1:1/x', "
+		sqlserver = "dsn: 'sqlserver://app:p@127.0.0.1:1?database=x', "
+		receiver  = "from: 'nats://127.0.0.1:1?stream=s', name: a, publish: none"
+	)
+	for entries, want := range map[string]string{
+		"a: {" + oracle + receiver + "}, b: {" + oracle + "schema: app}":        "<nil>",
+		"a: {" + oracle + "schema: app, " + receiver + "}, b: {" + oracle + "}": "<nil>",
+		"a: {" + oracle + receiver + "}, b: {" + oracle + "}":                   "covers its tables",
+		"a: {" + oracle + "schema: 't[1]', " + receiver + "}":                   "<nil>",
+		"a: {" + sqlserver + "schema: '[sales]', " + receiver + "}":             "<nil>",
+		"a: {" + sqlserver + "schema: 't*', " + receiver + "}":                  "does not work with a pattern",
+	} {
+		file := cmdtest.File(t, "defaults: {publish: 'discard:'}\noutboxes: {"+entries+"}")
+		r := &Loader{P: &cli.Process{Getenv: func(string) string { return "" }}, Flags: &relayflags.Flags{ShopFile: file}}
+		_, err := r.Load()
+		r.CloseUnused(nil)
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %s", entries, err, want)
+		}
+	}
+}

@@ -42,7 +42,7 @@ func (l *Loader) openSource(s *Served) (err error) {
 		return e.at("from").errorf("%w", err)
 	}
 	switch {
-	case s.isPattern():
+	case s.isPattern() && !s.mayBeName():
 		return e.at("from").errorf("from does not work with a pattern, since each message goes to one outbox: name one schema")
 	case e.Flags.Sleep > 0:
 		return e.at("sleep").errorf("sleep does not work with from, since a receiver keeps the database awake: give %s sleep: 0", e.Name)
@@ -87,7 +87,7 @@ func (s *Served) checkLeftAlone(other *Served) error {
 		return nil
 	}
 	mine, theirs := s.folded(), other.folded()
-	covers := mine == theirs && (s.DB == other.DB || mine != "")
+	covers := s.stated() == other.stated() && (s.DB == other.DB || s.stated() != "")
 	switch {
 	case covers || other.Publisher == nil || !other.isPattern():
 	case s.isPattern():
