@@ -121,8 +121,10 @@ func TestImage(t *testing.T) {
 	must("mkdir", "-p", filepath.Join(release, platform))
 	must("docker", "cp", name+":/usr/bin/outbox", filepath.Join(release, platform))
 	must("docker", "cp", name+":/LICENSE", release)
-	got := build(tag+"-release", "--build-arg", "TARGETPLATFORM="+platform, "--file", "Dockerfile", release)
-	if got != version {
-		t.Errorf("the release's image has %s, want %s", got, version)
+	for _, file := range []string{"Dockerfile", "Dockerfile.prebuilt"} {
+		got := build(tag+":"+file, "--build-arg", "TARGETPLATFORM="+platform, "--file", file, release)
+		if got != version {
+			t.Errorf("the release's image from %s has %s, want %s", file, got, version)
+		}
 	}
 }
