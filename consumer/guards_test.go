@@ -13,7 +13,6 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/outboxtest"
-	"github.com/outbox-suite/outbox/publish/discard"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 )
@@ -55,15 +54,13 @@ func TestMissingGuardsAreNamed(t *testing.T) {
 		t.Cleanup(func() { db.Close() })
 		var log strings.Builder
 		warnings := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-		f := &fixture{t: t}
-		f.Consumer, err = consumer.Open(t.Context(), db, only{sqlite.New(), c.cut}, consumer.Config{Name: "billing", Logger: warnings})
-		f.must(err)
+		if _, err := consumer.Open(t.Context(), db, only{sqlite.New(), c.cut}, consumer.Config{Name: "billing", Logger: warnings}); err != nil {
+			t.Fatal(err)
+		}
 		named := regexp.MustCompile(`dialect\.\w+`).FindAllString(log.String(), -1)
 		if got := strings.Join(named, " "); got != c.want {
 			t.Errorf("the warnings name %q, want %q:\n%s", got, c.want, &log)
 		}
-		consumer.Handle(f.Consumer, stepped, func(context.Context, *sql.Tx, int64) error { return nil })
-		f.deliver("", steps("a", 1)...)
 	}
 }
 
@@ -99,13 +96,13 @@ func TestKeeperIsEnoughToRefuseOtherRelays(t *testing.T) {
 	var err error
 	s.box, err = outbox.New(s.box.DB(), engine, outbox.Config{Lanes: s.box.Tables().Lanes})
 	s.must(err)
-	earlier, err := relay.New(s.box, discard.New(), relay.Config{})
+	earlier, err := relay.New(s.box, plainBroker{}, relay.Config{})
 	s.must(err)
 	s.must(earlier.Admit(t.Context()))
 
 	s.must(s.instance().Run(t.Context()))
-	s.refused(s.drain(discard.New(), ""))
+	s.refused(s.drain(plainBroker{}, ""))
 	s.refused(earlier.Drain(t.Context(), nil))
-	s.must(s.drain(discard.New(), s.name))
-	s.must(s.drain(discard.New(), ""))
+	s.must(s.drain(plainBroker{}, s.name))
+	s.must(s.drain(plainBroker{}, ""))
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/outboxtest"
-	"github.com/outbox-suite/outbox/publish/discard"
 	"github.com/outbox-suite/outbox/publish/router"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/shop"
@@ -57,6 +56,11 @@ func (s served) refused(err error) {
 	}
 }
 
+// plainBroker accepts everything.
+type plainBroker struct{}
+
+func (plainBroker) Publish(context.Context, []relay.Message) []error { return nil }
+
 type decorator struct{ relay.Publisher }
 
 func (d decorator) Unwrap() relay.Publisher { return d.Publisher }
@@ -64,7 +68,7 @@ func (d decorator) Unwrap() relay.Publisher { return d.Publisher }
 func TestOnlyHandlersServeTheirOutbox(t *testing.T) {
 	t.Parallel()
 	routed := func(p relay.Publisher) relay.Publisher {
-		r, _ := router.New(router.Route{Pattern: "*", Publisher: discard.New()}, router.Route{Pattern: stepped.Topic, Publisher: p})
+		r, _ := router.New(router.Route{Pattern: "*", Publisher: plainBroker{}}, router.Route{Pattern: stepped.Topic, Publisher: p})
 		return r
 	}
 	for name, wrap := range map[string]func(relay.Publisher) relay.Publisher{
@@ -75,7 +79,7 @@ func TestOnlyHandlersServeTheirOutbox(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newServed(t)
 			s.must(s.drain(wrap(s.instance()), ""))
-			s.refused(s.drain(wrap(discard.New()), ""))
+			s.refused(s.drain(wrap(plainBroker{}), ""))
 			s.must(s.drain(wrap(s.instance()), ""))
 		})
 	}
@@ -88,31 +92,12 @@ func TestHiddenConsumer(t *testing.T) {
 	s.must(s.drain(relay.PublisherFunc(c.Publish), ""))
 	// Give c a relay elsewhere, so that what follows is as in another process.
 	s.must(outboxtest.Drain(t.Context(), outboxtest.New(t, outbox.Config{}), c))
-	s.refused(s.drain(discard.New(), ""))
+	s.refused(s.drain(plainBroker{}, ""))
 	s.must(s.drain(relay.PublisherFunc(c.Publish), ""))
 
 	// A deploy adds a wrapper.
 	s.must(s.instance().Run(t.Context()))
 	s.must(s.drain(struct{ relay.Publisher }{s.instance()}, ""))
-}
-
-// The consumer's own relay writes a mark that names no wrapper.
-func TestHiddenConsumerAlsoRunsPlainly(t *testing.T) {
-	t.Parallel()
-	s := newServed(t)
-	c := s.instance()
-	routed, err := router.New(router.Route{Pattern: "*", Publisher: relay.PublisherFunc(c.Publish)})
-	s.must(err)
-	ownContext := func(_ context.Context, messages []relay.Message) []error { return c.Publish(t.Context(), messages) }
-	for _, wrapper := range []relay.Publisher{struct{ relay.Publisher }{c}, relay.PublisherFunc(ownContext), routed} {
-		beside, err := relay.New(s.box, wrapper, relay.Config{})
-		s.must(err)
-		s.must(beside.Drain(t.Context(), nil))
-		s.must(c.Run(t.Context()))
-		s.must(beside.Drain(t.Context(), nil))
-		s.must(s.drain(wrapper, ""))
-	}
-	s.refused(s.drain(discard.New(), ""))
 }
 
 func TestWrapAdmitsNoOtherRelay(t *testing.T) {
@@ -121,23 +106,23 @@ func TestWrapAdmitsNoOtherRelay(t *testing.T) {
 	c := s.instance()
 	s.must(s.drain(relay.Wrap(relay.PublisherFunc(c.Publish), passOn), ""))
 	s.must(outboxtest.Drain(t.Context(), outboxtest.New(t, outbox.Config{}), c)) // as in TestHiddenConsumer
-	s.refused(s.drain(relay.Wrap(discard.New(), passOn), ""))
+	s.refused(s.drain(relay.Wrap(plainBroker{}, passOn), ""))
 }
 
 func TestTakeOver(t *testing.T) {
 	t.Parallel()
 	s := newServed(t)
 	s.must(s.instance().Run(t.Context()))
-	s.refused(s.drain(discard.New(), "another"))
+	s.refused(s.drain(plainBroker{}, "another"))
 	for _, takeOver := range []string{s.name, s.name, ""} {
-		s.must(s.drain(discard.New(), takeOver))
+		s.must(s.drain(plainBroker{}, takeOver))
 	}
 	audit, err := s.box.Audit(t.Context(), 0, 10)
 	if err != nil || len(audit) != 1 || audit[0].Action != outbox.ActionTakeOver {
 		t.Errorf("got the audit %v, %v; want one takeover", audit, err)
 	}
 	s.must(s.instance().Run(t.Context()))
-	s.refused(s.drain(discard.New(), ""))
+	s.refused(s.drain(plainBroker{}, ""))
 	if got := outboxtest.Published(t, s.box); len(got) != 1 {
 		t.Errorf("%d messages are left, want that of the refused relay", len(got))
 	}
@@ -147,7 +132,7 @@ func TestTakeOver(t *testing.T) {
 func TestRunningRelayIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newServed(t)
-	r, err := relay.New(s.box, discard.New(), relay.Config{TakeOver: s.name, PollMax: 50 * time.Millisecond})
+	r, err := relay.New(s.box, plainBroker{}, relay.Config{TakeOver: s.name, PollMax: 50 * time.Millisecond})
 	s.must(err)
 	ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
 	defer cancel()
@@ -168,7 +153,7 @@ func TestShopRefusesOneEntry(t *testing.T) {
 		return &shop.Entry{Name: name, DB: s.box.DB(), Dialect: s.box.Dialect(), Publisher: p}
 	}
 	cfg := shop.Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	all, err := shop.New(cfg, entry("own", own, own.instance()), entry("stray", stray, discard.New()))
+	all, err := shop.New(cfg, entry("own", own, own.instance()), entry("stray", stray, plainBroker{}))
 	own.must(err)
 	ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
 	ended := make(chan error, 1)
@@ -180,9 +165,9 @@ func TestShopRefusesOneEntry(t *testing.T) {
 	own.must(all.AwaitEmpty(ctx))
 
 	stray.must(stray.instance().Run(ctx))
-	stray.refused(stray.drain(discard.New(), ""))
+	stray.refused(stray.drain(plainBroker{}, ""))
 	stray.refused(all.AwaitEmpty(ctx))
-	own.refused(own.drain(discard.New(), ""))
+	own.refused(own.drain(plainBroker{}, ""))
 	await.True(t, "the other entry to go on", func() bool {
 		stats, err := own.box.Stats(ctx)
 		return err == nil && stats.Ready == 0

@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -96,7 +93,7 @@ func (r *Relay) admit(ctx context.Context, found control.Handlers) error {
 		if err := r.takeOver(ctx); err != nil {
 			return err
 		}
-	case r.mayCall(found):
+	case found.Wrapper == r.publisherType(), handling.MayBeWrapped(found.Consumer):
 		// Only a message can show whether the publisher calls the consumer.
 	default:
 		return refusedError{found.Consumer, r.cfg.TakeOver}
@@ -115,39 +112,6 @@ func (r *Relay) handlers() control.Handlers {
 		return control.Handlers{Consumer: c.Name, Wrapper: r.publisherType()}
 	}
 	return control.Handlers{}
-}
-
-// mayCall reports whether the publisher may call the handlers without showing it.
-func (r *Relay) mayCall(found control.Handlers) bool {
-	if found.Wrapper == r.publisherType() || handling.MayBeWrapped(found.Consumer) {
-		return true
-	}
-	// A consumer that has a relay may be behind a wrapper too.
-	return handling.InProcess(found.Consumer) && mayHide(r.publisher)
-}
-
-// mayHide reports whether p leads to a publisher of the program's own, which may hide a consumer.
-func mayHide(p Publisher) bool {
-	if w, ok := p.(interface{ Unwrap() Publisher }); ok {
-		return mayHide(w.Unwrap())
-	}
-	if !isBuiltIn(p) { // even if it embeds a router
-		return true
-	}
-	router, ok := p.(interface{ Unwrap() []Publisher })
-	return ok && slices.ContainsFunc(router.Unwrap(), mayHide)
-}
-
-// isBuiltIn reports whether p is one of this module's publishers.
-func isBuiltIn(p Publisher) bool {
-	v := reflect.Indirect(reflect.ValueOf(p))
-	if !v.IsValid() {
-		return false
-	}
-	module := reflect.TypeFor[outbox.Outbox]().PkgPath()
-	path, ours := strings.CutPrefix(v.Type().PkgPath(), module+"/")
-	folder, _, _ := strings.Cut(path, "/")
-	return ours && slices.Contains([]string{"publish", "receive", "cmd"}, folder)
 }
 
 // publisherType names the type that may hide a consumer. A wrapper with Unwrap hides none, and other relays may use it too.

@@ -11,20 +11,8 @@ type Consumer struct{ Name string }
 // unseen holds the consumers of this process that no relay has found in its publisher.
 var unseen sync.Map
 
-// names holds the names of all consumers that have handlers in this process.
-var names sync.Map
-
 // Announce notes that c has handlers, so that any publisher of this process may be calling it.
-func (c *Consumer) Announce() {
-	unseen.Store(c, true)
-	names.Store(c.Name, true)
-}
-
-// InProcess reports whether a consumer of that name has handlers in this process.
-func InProcess(name string) bool {
-	_, ok := names.Load(name)
-	return ok
-}
+func (c *Consumer) Announce() { unseen.Store(c, true) }
 
 // Seen notes that a relay has found c in its publisher.
 func (c *Consumer) Seen() { unseen.Delete(c) }
