@@ -97,7 +97,12 @@ func (t *ownTx) Commit() error {
 		_ = t.Rollback()
 		return sql.ErrTxDone
 	}
-	return t.release(t.tx.Commit(t.ctx))
+	busy := t.tx.Conn().PgConn().IsBusy()
+	err := t.release(t.tx.Commit(t.ctx))
+	if busy && err != nil {
+		return fmt.Errorf("%w: the handler left rows open: close each pgx.Rows and scan each pgx.Row", err)
+	}
+	return err
 }
 
 // Rollback implements driver.Tx.

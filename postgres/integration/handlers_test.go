@@ -199,6 +199,19 @@ func TestHandlerLeavesRowsOpen(t *testing.T) {
 	})
 }
 
+func TestNativeHandlerLeavesRowsOpen(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		c := f.Consumer(f.Box(f.DB), consumer.Config{Handlers: consumer.Settings{MaxAttempts: 1}})
+		consumer.HandleWith(c, postgres.Begin, storetest.Counted, func(ctx context.Context, tx pgx.Tx, _ int) error {
+			tx.QueryRow(ctx, `SELECT 1`)
+			return nil
+		})
+		f.Receive(c, "k", 1)
+		f.OK(c.Run(t.Context()))
+		f.Says(f.DeadReasons(c), "left rows open")
+	})
+}
+
 // A handler that ignores its context must not keep its locks, nor commit later.
 func TestNativeTransactionEndsWithItsContext(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
