@@ -54,6 +54,11 @@ func (t *transaction) callShared(ctx context.Context, i int) error {
 	if mayGoOn := handling.CallOf(ctx).MayGoOn; mayGoOn != nil && !mayGoOn(t.messages[i].Deadline) {
 		return errors.New("the shared transaction has lasted too long for its next message")
 	}
+	if staller := t.consumer.staller; staller != nil {
+		if err := staller.CheckRows(t.end); err != nil {
+			return err
+		}
+	}
 	own, cancel := context.WithCancelCause(handling.WithTimeout(t.contexts[i]))
 	context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })
 	return t.call(own, t.messages[i:i+1]) //nolint:contextcheck // it ends with ctx

@@ -125,7 +125,7 @@ type Consumer struct {
 	records    trail.Inbox
 	lease      time.Duration
 	flagUse    flagUse
-	stalls     bool // the store is an optional.Staller
+	staller    optional.Staller // nil for most stores
 	receiver   *receive.Receiver
 	handlers   map[string]*handler
 	skipped    handler // for types that are skipped at once
@@ -208,7 +208,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
 	c.lease = r.Config().Lease
-	_, c.stalls = dialect.As[optional.Staller](o.Store())
+	c.staller, _ = dialect.As[optional.Staller](o.Store())
 	c.flagUse = c.chooseFlagUse()
 	startup.WarnWithout[dialect.Verifier](log, o.Store(), "a failover or a handler's early commit can lose or reorder effects")
 	c.budget = joinBudget(o)

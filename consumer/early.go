@@ -45,7 +45,7 @@ func (c *Consumer) chooseFlagUse() flagUse {
 	switch {
 	case !ok || !verifier.CommitsEarly():
 		return ignoresFlags
-	case c.stalls:
+	case c.staller != nil:
 		return readsFlags
 	}
 	return writesFlags

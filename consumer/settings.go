@@ -33,8 +33,7 @@ type Settings struct {
 	// ShareTx lets a handler of single messages handle several in one transaction while they are backlogged. It never waits
 	// for more. If the transaction fails, each message is tried alone, at no cost in attempts. The messages
 	// hold each other's locks, and one's failure repeats the others' outside calls. If Config.Handlers
-	// sets it, a BatchSize of 1 turns it off for one type. It has no effect if the engine's driver hangs on open rows;
-	// see docs/handlers.md. Default: false.
+	// sets it, a BatchSize of 1 turns it off for one type. Default: false.
 	ShareTx bool
 }
 
@@ -143,7 +142,7 @@ func (c *Consumer) rulesOf(h *handler, s Settings) handling.Rules {
 	case h.batches:
 		r.Batch = cmp.Or(s.BatchSize, defaultBatchSize)
 		r.Wait = cmp.Or(s.BatchWait, defaultBatchWait)
-	case r.Registered && s.ShareTx && !c.stalls: // one run's open rows would hang the next
+	case r.Registered && s.ShareTx:
 		r.Batch = cmp.Or(s.BatchSize, defaultShareSize)
 		r.Shares = true
 	}

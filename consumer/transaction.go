@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"slices"
@@ -32,6 +33,7 @@ type transaction struct {
 	began  time.Time
 	cancel context.CancelCauseFunc // rolls a batch back
 	tx     any                     // what the handler gets
+	end    driver.Tx               // what ends tx
 	ids    []string                // the messages' ids, sorted and distinct
 	flags  []string                // their flags, if the engine needs any
 	fresh  []int                   // the indexes of the messages that were new
@@ -87,6 +89,7 @@ func (t *transaction) begin(ctx context.Context) (dialect.Tx, error) {
 		return nil, err
 	}
 	t.tx = tx
+	t.end = sqltx.End(own)
 	return sqltx.Join(sqltx.Unwrap(own), &watchedTx{Tx: own, of: t}), nil
 }
 

@@ -32,12 +32,7 @@ var (
 	_ optional.Recorder    = (*store)(nil)
 	_ optional.Interleaver = (*store)(nil)
 	_ optional.Glancer     = (*store)(nil)
-	_ optional.Staller     = (*store)(nil)
 )
-
-// StallsOnOpenRows implements [optional.Staller]. Before go-mssqldb reads a reply, it waits until it has read the
-// previous one, and ignores its context.
-func (*store) StallsOnOpenRows() {}
 
 // Glance implements [optional.Glancer]. The statement's hints override the session's isolation level.
 func (s *store) Glance(ctx context.Context, db dialect.DB, consumer, id string) bool {

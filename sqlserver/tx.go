@@ -15,7 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// replyGrace is how long a transaction waits for the server after its context has ended.
+// replyGrace is how long a transaction waits for the server after its context has ended, or its handler has returned.
 const replyGrace = 2 * time.Second
 
 var _ dialect.Beginner = engine{}
@@ -48,7 +48,7 @@ func newTransaction(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*t
 	}
 	outliving, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stopGrace := context.AfterFunc(ctx, func() { time.AfterFunc(replyGrace, cancel) })
-	t := &transaction{ctx: ctx, ended: make(chan struct{}), release: func() { release(); stopGrace(); cancel() }}
+	t := &transaction{ctx: ctx, conn: conn, ended: make(chan struct{}), release: func() { release(); stopGrace(); cancel() }}
 	t.tx, err = db.BeginTx(timedOut{outliving}, opts) //nolint:contextcheck // it wraps outliving
 	if err != nil {
 		t.release()
@@ -76,6 +76,7 @@ type transaction struct {
 
 	mu     sync.Mutex
 	ending bool
+	conn   *sql.Conn // may be nil; once ending is set, it may be closed at any time
 }
 
 // Commit implements [driver.Tx].

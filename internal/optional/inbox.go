@@ -3,6 +3,7 @@ package optional
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
@@ -35,9 +36,11 @@ type Interleaver interface {
 }
 
 // A Staller is a store whose driver waits without limit if a transaction gets a statement while it has open rows.
-// So only the commit, which closes those rows, may follow a handler.
+// So after a handler, a consumer sends only the commit, which closes those rows.
 type Staller interface {
-	StallsOnOpenRows()
+	// CheckRows returns an error if the next handler of a shared transaction would stall. It returns nil if it cannot
+	// tell, as when end does not come from [dialect.Begin].
+	CheckRows(end driver.Tx) error
 }
 
 // A Glancer is a store that can look for a record with fewer statements than [dialect.Inbox.Recorded] needs.

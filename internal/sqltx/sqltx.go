@@ -20,6 +20,14 @@ type joined struct {
 func (j joined) Commit() error   { return j.end.Commit() }
 func (j joined) Rollback() error { return j.end.Rollback() }
 
+// End returns what commits or rolls back tx: the end that [Join] was given, or else tx.
+func End(tx dialect.Tx) driver.Tx {
+	if j, ok := tx.(joined); ok {
+		return j.end
+	}
+	return tx
+}
+
 // Unwrap undoes [Join]. It also returns the *sql.Tx inside a bun.Tx, or inside a type that embeds a bun.Tx.
 // Bun formats arguments into the statement by its own placeholders and passes none to
 // the driver. Any other tx is returned as it is, so wrappers that trace keep working.
