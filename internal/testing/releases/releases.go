@@ -1,9 +1,10 @@
-// Package releases lists the released commits, whose programs and data must keep working.
+// Package releases lists and builds the released commits, whose programs and data must keep working.
 package releases
 
 import (
 	_ "embed" // for the list
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -17,6 +18,13 @@ type Release struct {
 	Commit  string
 	Schema  int
 	Version string // without a leading "v"
+}
+
+// AtLeast reports whether r is the release with this version, or a later one. Several releases may share a schema.
+func (r Release) AtLeast(version string) bool {
+	all := All()
+	first := slices.IndexFunc(all, func(other Release) bool { return other.Version == version })
+	return slices.Index(all, r) >= first
 }
 
 // All returns the releases, oldest first.

@@ -4,38 +4,12 @@ package upgrade
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/outbox-suite/outbox/internal/testing/long"
 )
-
-// buildReleased builds a released program from the repository's history.
-func buildReleased(t *testing.T, commit string) string {
-	t.Helper()
-	if err := exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit).Run(); err != nil {
-		long.Missing(t, "history", fmt.Sprintf("commit %.7s is missing (%v): use a full clone, or run `git fetch --unshallow`", commit, err))
-	}
-	t.Setenv("GOFLAGS", "") // as released: without the race detector
-	dir := t.TempDir()
-	archive, path := filepath.Join(dir, "source.tar"), filepath.Join(dir, "outbox")
-	for _, args := range [][]string{
-		{"git", "-C", "../../..", "archive", "--output", archive, commit},
-		{"tar", "-C", dir, "-xf", archive},
-		// With -trimpath, the build cache serves any folder.
-		{"go", "-C", dir, "build", "-trimpath", "-buildvcs=false", "-ldflags=-s", "-o", path, "./cmd/outbox"},
-	} {
-		if out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", args, err, out)
-		}
-	}
-	return path
-}
 
 // program is the released program on one database.
 type program struct{ path, dsn string }

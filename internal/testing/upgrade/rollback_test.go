@@ -28,7 +28,7 @@ import (
 
 // TestRollback runs each released program beside the current one while each later step is
 // applied, restarts it on that schema, and finally leaves it to work alone among pauses,
-// paces, and shelved and expired messages.
+// paces, and shelved and expired messages. It also opens the moves and marks that the release has stored.
 func TestRollback(t *testing.T) {
 	long.Slow(t, "builds released programs")
 	for _, release := range releases.All() {
@@ -36,7 +36,8 @@ func TestRollback(t *testing.T) {
 			if release.Commit != releases.Last().Commit {
 				long.Nightly(t, "builds an older release")
 			}
-			path := buildReleased(t, release.Commit)
+			source := release.Checkout(t)
+			path := releases.Build(t, source, "./cmd/outbox")
 			onEach(t, func(t *testing.T, e engine, server string) {
 				if e.name == "mysql" {
 					long.Nightly(t, "migrates many times, which is slow on MySQL")
@@ -45,6 +46,9 @@ func TestRollback(t *testing.T) {
 			})
 			if release.Schema > 3 { // the first release cannot move
 				t.Run("move", func(t *testing.T) { engines[len(engines)-1].finishMove(t, path) })
+			}
+			if release.AtLeast("0.5.0") {
+				t.Run("marks", func(t *testing.T) { testMarks(t, source, path) })
 			}
 		})
 	}
