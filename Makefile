@@ -87,7 +87,7 @@ docs: ## the documentation as the package site shows it, on http://localhost:808
 	go run golang.org/x/pkgsite/cmd/pkgsite@v0.6.0 -http localhost:8080 .
 
 verify: ## check go.mod files and formatting
-	for m in . test $(MODULES); do (cd $$m && go mod tidy -diff) || exit 1; done
+	for m in . test internal/testing/behavior/services $(MODULES); do (cd $$m && go mod tidy -diff) || exit 1; done
 	go mod verify
 	@awk '$$2 ~ /^v/ { if (NR == FNR) product[$$1] = $$2; else test[$$1] = $$2 } \
 		END { for (m in test) if (m in product && product[m] != test[m]) { print "go.mod and test/go.mod differ in " m; exit 1 } }' go.mod test/go.mod

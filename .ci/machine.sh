@@ -166,6 +166,6 @@ prepare() {
 	if cut --delimiter=' ' --fields=1 internal/testing/releases/releases.txt | xargs --max-args=1 git cat-file -e; then
 		OUTBOX_REQUIRE+=,history
 	else
-		echo "the rollback test DOES NOT RUN: this clone lacks a released commit"
+		echo "the tests of released programs DO NOT RUN: this clone lacks a released commit"
 	fi
 }

@@ -1,0 +1,65 @@
+//go:build unix
+
+package behavior
+
+import (
+	"strings"
+	"testing"
+)
+
+// services lists the services in the order in which they run, with the roles that docs/security.md gives them.
+var services = []struct{ name, roles string }{
+	{"producer", "producer"},
+	{"relay", "relay"},
+	{"orders", "producer relay"},
+	{"billing", "producer relay consumer"},
+	{"jobs", "relay consumer"},
+	{"inbox", "consumer"},
+	{"sloppy", "producer relay consumer"},
+}
+
+// testServices compares services that own their tables, with each further library. It then compares services
+// on database/sql, and an operator, who have the tables and the grants of a release.
+func (e engine) testServices(t *testing.T, server string, versions []version) {
+	for _, library := range e.libraries {
+		t.Run(library, func(t *testing.T) {
+			t.Parallel()
+			compare(t, versions, func(v version) facts {
+				s := e.site(t, server)
+				found := facts{}
+				s.serve(found, v, library, "migrate", "")
+				for _, service := range services {
+					s.serve(found, v, library, service.name, "")
+				}
+				return found
+			})
+		})
+	}
+	for i, release := range versions[:len(versions)-1] {
+		t.Run("grants of "+release.name, func(t *testing.T) {
+			t.Parallel()
+			compare(t, versions[i:], func(v version) facts {
+				s := e.site(t, server)
+				s.install(release)
+				found := s.operate(v)
+				for _, service := range services {
+					s.serve(found, v, "sql", service.name, service.roles)
+				}
+				return found
+			})
+		})
+	}
+}
+
+// serve runs a service, and adds what it reports to found.
+func (s *site) serve(found facts, v version, library, service, roles string) {
+	s.t.Helper()
+	r := s.as(strings.Fields(roles)...).run(s.t, v.services, library, service)
+	if r.code != 0 {
+		s.t.Fatalf("the service %s fails with %s\n%s%s", service, v.name, r.stdout, r.stderr)
+	}
+	for line := range strings.Lines(r.stdout) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
+		found[service+": "+name] = value
+	}
+}
