@@ -16,13 +16,14 @@ func (t *trial) awaitUndecided() {
 }
 
 func secondCutover(parent *trial) {
-	cutovertest.Run(parent.T, func(test *testing.T) cutovertest.Group {
-		t := newTrial(test, parent.r)
+	cutovertest.Run(parent.T, func(t *testing.T) cutovertest.Group {
+		t.Helper()
+		own := newTrial(t, parent.r)
 		return cutovertest.Group{
-			Name: t.topic, Topic: t.topic,
-			Source: func() receive.Source { return t.r.source(t, t.topic) },
-			Send:   func(n int) { t.send(n, n+1) },
-			Pass:   func(n int) { t.commit(int64(n), "another program") },
+			Name: own.topic, Topic: own.topic,
+			Source: func() receive.Source { return own.r.source(t, own.topic) },
+			Send:   func(n int) { own.send(n, n+1) },
+			Pass:   func(n int) { own.commit(int64(n), "another program") },
 		}
 	})
 }
