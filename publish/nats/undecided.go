@@ -53,11 +53,8 @@ func (r *reader) needsDecision(v view, p position.Position) bool {
 	if p.Waits() {
 		return true
 	}
-	if r.joined || !isStopped(p) || p.Stale || p.Reread {
+	if r.joined || !isStopped(p) || p.Stale || p.Skip || p.Reread {
 		return false
-	}
-	if p.Skip {
-		return v.AckFloor.Last != nil && v.AckFloor.Last.After(p.Moved)
 	}
 	at, err := markOf(p)
 	return err == nil && r.hasAcked(v, at)

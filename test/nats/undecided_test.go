@@ -93,11 +93,13 @@ func TestUsersOwnDurable(t *testing.T) {
 		s.work()
 		s.wantUndecided(m, source)
 	})
-	run("WorkerAfterASkip", jetstream.LimitsPolicy, func(s *shop, m *memory, source receive.Source) {
+	run("RestoreBringsBackASkip", jetstream.LimitsPolicy, func(s *shop, m *memory, source receive.Source) {
 		m.skip()
-		s.send(2, 0)
-		s.work()
-		s.wantUndecided(m, source)
+		restore := m.backUp()
+		s.catchUp(m, source, 2)
+		restore()
+		s.connect(m, source)
+		s.awaitIntact(m)
 	})
 	run("WorkerOnAWorkQueue", jetstream.WorkQueuePolicy, func(s *shop, m *memory, source receive.Source) {
 		s.send(2, 0)
