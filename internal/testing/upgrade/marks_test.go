@@ -50,6 +50,9 @@ func testMarks(t *testing.T, source, command string) {
 
 		s := &site{current, t, e, dsn}
 		s.must(s.Migrate(t.Context()))
+		if found, err := s.Find(t.Context(), recovered); err != nil || len(found) != 1 || !found[0].Recovered {
+			t.Errorf("Find returned %+v, %v, want one message that is marked as recovered", found, err)
+		}
 		s.undoesOnly(later)
 		s.refusesRelays("billing")
 		// The inbox drops the replay of the handled message.
