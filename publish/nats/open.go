@@ -150,7 +150,7 @@ func (r *reader) enter(ctx context.Context, v view, all position.Snapshot) (at m
 	case len(here) > 0 && !here[0].Stale:
 		at, err = r.inherit(ctx, v, here[0])
 		if err == nil {
-			undecided, err = r.replacedAhead(ctx, v, at)
+			undecided, err = r.replacedAhead(ctx, v, here[0].Position, at)
 		}
 	case len(here)+len(others) == 0 && r.inboxCovers(v):
 		at, err = r.adopt(ctx, v, time.Time{})

@@ -80,8 +80,10 @@ func (r *reader) hasAcked(v view, at mark) bool {
 }
 
 // replacedAhead reports whether another program or tool has taken a new durable past the position of an earlier one.
-func (r *reader) replacedAhead(ctx context.Context, v view, at mark) (bool, error) {
-	if !r.madeBySource() && r.hasAcked(v, at) {
+func (r *reader) replacedAhead(ctx context.Context, v view, earlier position.Position, at mark) (bool, error) {
+	// A durable that began before the position may only seem new; see [mark.matches].
+	handedOver := isStopped(earlier) || beforeStart(v.ConsumerInfo) >= at.seq
+	if handedOver && !r.madeBySource() && r.hasAcked(v, at) {
 		return true, nil
 	}
 	next, err := r.after(ctx, at.seq, r.filters, heads{})

@@ -135,11 +135,12 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	context.AfterFunc(link, func() { time.AfterFunc(lastAck, disconnect) })
 
 	c := &consumer{
-		tracker: track.New(ctx, sink),
-		memory:  receive.MemoryOf(sink),
-		log:     cmp.Or(s.cfg.Logger, slog.Default()),
-		start:   startID(s.start),
-		server:  s.server,
+		tracker:   track.New(ctx, sink),
+		memory:    receive.MemoryOf(sink),
+		log:       cmp.Or(s.cfg.Logger, slog.Default()),
+		start:     startID(s.start),
+		server:    s.server,
+		connected: time.Now(),
 	}
 	member := anonymous
 	if identity := c.memory.Past().Identity; identity != "" {
@@ -171,9 +172,10 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 
 // consumer is what the readers in one call of Receive share.
 type consumer struct {
-	tracker *track.Tracker
-	memory  receive.Memory
-	log     *slog.Logger
-	start   entryID // where a new consumer begins
-	server  string
+	tracker   *track.Tracker
+	memory    receive.Memory
+	log       *slog.Logger
+	start     entryID // where a new consumer begins
+	server    string
+	connected time.Time
 }

@@ -46,17 +46,26 @@ func (r *reader) movedByOthers(ctx context.Context, v view, p position.Position)
 	if countErased && v.trimmed(v.deleted) && !p.Skip {
 		return true, nil
 	}
-	members, err := r.members(ctx)
-	var lastRead time.Time // by a receiver
-	for name, seen := range members {
-		isReceiver := name == r.member || receiverName.MatchString(name)
-		if !isReceiver && seen.After(p.Moved) {
-			return true, nil
-		}
-		if isReceiver && seen.After(lastRead) {
-			lastRead = seen
-		}
+	ours, theirs, err := r.lastReads(ctx)
+	// A restart of Redis can renew all times, but keeps their order. It also ends the connection.
+	if theirs.After(p.Moved) && (theirs.After(ours) || theirs.After(r.connected)) {
+		return true, nil
 	}
 	// A worker may delete its name when it stops. But no receiver has read an entry that is newer than their last read.
-	return !lastRead.IsZero() && v.delivered.isAfter(lastRead.Add(skew)), err
+	return !ours.IsZero() && v.delivered.isAfter(ours.Add(skew)), err
+}
+
+// lastReads returns when a receiver and any other program have last used the group. A time is zero if Redis shows none.
+func (g *group) lastReads(ctx context.Context) (ours, theirs time.Time, err error) {
+	members, err := g.members(ctx)
+	for name, seen := range members {
+		last := &theirs
+		if name == g.member || receiverName.MatchString(name) {
+			last = &ours
+		}
+		if seen.After(*last) {
+			*last = seen
+		}
+	}
+	return ours, theirs, err
 }

@@ -1,11 +1,13 @@
 package redis_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/testing/cutovertest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -57,7 +59,7 @@ func TestOthersMoveTheGroup(t *testing.T) {
 	for name, move := range map[string]func(*testing.T, *broker){
 		"Worker": func(t *testing.T, b *broker) { b.work(t, 1100) },
 		"WorkerBehindAPendingEntry": func(t *testing.T, b *broker) {
-			b.take(t, 1)
+			b.must(t, "xreadgroup", "group", numbered.Consumer, "stuck", "count", 1, "streams", orders, ">")
 			b.work(t, 1100)
 		},
 		"SetID": func(t *testing.T, b *broker) { b.must(t, "xgroup", "setid", orders, numbered.Consumer, "$") },
@@ -102,7 +104,7 @@ func TestWorkerDeletesItsName(t *testing.T) {
 	})
 }
 
-// The name of the worker from before the first cutover is still in the group.
+// The name of the worker from before the first cutover is still in the group. A restart of Redis makes it look active.
 func TestRetiredWorkerStopsNoRepair(t *testing.T) {
 	onBoth(t, func(t *testing.T, b *broker, d *database) {
 		b.add(t, orders, 1, 5, 0)
@@ -113,8 +115,38 @@ func TestRetiredWorkerStopsNoRepair(t *testing.T) {
 		b.add(t, orders, 6, 10, 0)
 		d.drain(b, 10)
 		d.restore(backup)
-		d.drain(b, 10)
+		if err := errors.Join(b.Kill(t.Context()), b.Start(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		d.run(b.source(t, "", orders))
+		for _, p := range d.backup().positions {
+			if p.Undecided {
+				t.Fatal("the source waits for a decision")
+			}
+		}
+		d.awaitNumber(10)
 		d.expect("3-10")
+	})
+}
+
+func TestWorkerBesideAReceiver(t *testing.T) {
+	long.Slow(t, "waits for the source's periodic checks")
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		b.add(t, orders, 1, 5, 0)
+		d.run(b.source(t, "", orders))
+		d.awaitNumber(5)
+		b.awaitAcks(t)
+		d.await("a second look", func() bool { return len(d.waiting) > 1 })
+		b.atomically(t, "xadd orders 6 data 6", "xreadgroup group billing worker noack streams orders >", "xadd orders 7 data 7")
+		d.await("a wait, or the entries", func() (undecided bool) {
+			for _, p := range d.positions {
+				undecided = p.Undecided
+			}
+			return undecided || len(d.numbers) > 5
+		})
+		if stored := d.backup().numbers; len(stored) > 5 {
+			t.Errorf("stored %v without a decision", stored)
+		}
 	})
 }
 

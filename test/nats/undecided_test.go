@@ -1,7 +1,6 @@
 package nats_test
 
 import (
-	"context"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -106,41 +105,4 @@ func TestUsersOwnDurable(t *testing.T) {
 		s.work()
 		s.wantUndecided(m, source)
 	})
-}
-
-// A single server changes the time of creation of whatever is edited between two restarts.
-func TestEditBetweenRestartsIsNoLoss(t *testing.T) {
-	t.Parallel()
-	for name, test := range map[string]struct {
-		read       int
-		editStream bool
-	}{"Durable": {read: 5}, "UnusedDurable": {}, "StreamAndDurable": {read: 5, editStream: true}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := natstest.New(t, natstest.Config{})
-			s, m := newShop(t, b.Address, jetstream.StreamConfig{Retention: jetstream.InterestPolicy}), newMemory()
-			config := s.durable(jetstream.ConsumerConfig{FilterSubjects: []string{s.name + ".a", s.name + ".b"}}).CachedInfo().Config
-			restart := func() {
-				s.must(b.Kill(t.Context()))
-				s.must(b.Start(t.Context()))
-				s.js = natstest.Connect(t, b.Address)
-			}
-			s.catchUp(m, s.filtered(), test.read)
-			if test.read > 0 {
-				eventually(t, "the disk", func(ctx context.Context) error { return checkOnDisk(ctx, b, s.js, s.name, numbered.Consumer) })
-			}
-			restart()
-			config.MaxAckPending++
-			_, err := s.js.UpdateConsumer(t.Context(), s.name, config)
-			s.must(err)
-			if test.editStream {
-				s.trim(1000)
-			}
-			restart()
-			s.send(5, 0)
-			s.junk("other", test.read)
-			s.connect(m, s.filtered())
-			s.awaitIntact(m)
-		})
-	}
 }

@@ -27,5 +27,5 @@ func Undecided(positions ...position.Position) error {
 	}
 	return fmt.Errorf("another program or tool has moved the group ahead in %s, so the receiver waits. "+
 		"If the messages in between are handled or unwanted, run `outbox skip %s`. "+
-		"To handle them, run `outbox reread %[2]s`", where, flags)
+		"To handle them, or after a restore of the database, run `outbox reread %[2]s`", where, flags)
 }
