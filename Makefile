@@ -54,6 +54,7 @@ lint: export GOLANGCI_LINT_CACHE = $(shell go env GOCACHE)/outbox-lint$(CURDIR)
 lint: ## all linters, go vet among them
 	$(LINT) run --allow-serial-runners
 	cd test && $(LINT) run --allow-serial-runners
+	cd internal/testing/behavior/services && $(LINT) run --allow-serial-runners
 
 vuln: ## check for known vulnerabilities; VULNDB may name a copy of the database
 	$(TOOL) govulncheck $(if $(VULNDB),-db=$(VULNDB)) -scan=package ./...

@@ -647,7 +647,6 @@ const (
         ORDER BY p.available_at LIMIT n.most) AS s LIMIT n.most) AS c)`
 )
 
-//nolint:unqueryvet // columns that pass through the inner query
 const statsSQL = `
 -- Counts go lane by lane along ready's primary key, parked_due_at and
 -- parked_blocked, and stop at the limit. They take it from n, which makes them a cost of the row; see belowJITSQL.

@@ -66,7 +66,7 @@ func (pl *plan) offsetAt(ctx context.Context, p partitionOf, timestamp int64) (i
 	return found[p], err
 }
 
-// listedWith returns p, and the other partitions for which the plan may need the same timestamp.
+// listedWith returns p, and the other partitions that may need the same timestamp.
 func (pl *plan) listedWith(p partitionOf, timestamp int64) map[string][]int32 {
 	partitions := map[string][]int32{p.topic: {p.number}}
 	common := []int64{oldest, newest, pl.m.source.start, pl.resumeTime()}

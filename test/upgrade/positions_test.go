@@ -128,7 +128,7 @@ type consumer struct {
 	sent     int
 }
 
-// newConsumer returns a consumer for which the program has stored the message "first".
+// newConsumer returns a consumer with the stored message "first".
 func newConsumer(t *testing.T, b broker, program string) *consumer {
 	c := &consumer{broker: b, t: t, dir: t.TempDir(), producer: "sqlite:" + filepath.Join(t.TempDir(), "orders.db")}
 	c.run(program, "", "migrate")

@@ -17,7 +17,6 @@ import (
 // A leak runs a query, and leaves something open.
 type leak func(ctx context.Context, tx *sql.Tx, query string) error
 
-//nolint:sqlclosecheck // these are the mistakes under test
 var leaks = map[string]leak{
 	"Rows": func(ctx context.Context, tx *sql.Tx, query string) error {
 		rows, err := tx.QueryContext(ctx, query)

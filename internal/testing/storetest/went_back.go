@@ -136,7 +136,7 @@ func testHandlerOutlastsLease(f *Fixture) {
 	consumer.Handle(c, Counted, func(context.Context, *sql.Tx, int) error {
 		runs++
 		if runs == 1 {
-			f.Exec(`UPDATE {lane} SET epoch = epoch + 1, owner = {nobody}, lease_until = {past}`)
+			f.Exec(`UPDATE {lane} SET epoch = epoch + 1, owner = {nobody}, lease_until = {past}`) //nolint:contextcheck // it plays another instance
 		}
 		return nil
 	})

@@ -52,7 +52,7 @@ func deferRollback(ctx context.Context, a *app, e Entry) error {
 // leaveRowsOpen forgets rows.Close.
 func leaveRowsOpen(ctx context.Context, tx *sql.Tx, e Entry) error {
 	must(tx.ExecContext(ctx, e.insert()))
-	rows := must(tx.QueryContext(ctx, "SELECT cents FROM entries"))
+	rows := must(tx.QueryContext(ctx, "SELECT cents FROM entries")) //nolint:sqlclosecheck // the mistake under test
 	rows.Next()
 	return rows.Err()
 }

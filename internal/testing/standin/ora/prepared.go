@@ -20,7 +20,8 @@ func (preparedQuery) Close() error  { return nil }
 func (preparedQuery) NumInput() int { return -1 }
 
 func (preparedQuery) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
-func (preparedQuery) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
+
+func (preparedQuery) Query([]driver.Value) (driver.Rows, error) { return nil, errors.ErrUnsupported }
 
 func (q preparedQuery) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
 	return q.conn.QueryContext(ctx, q.text, args)
