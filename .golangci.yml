@@ -119,7 +119,7 @@ linters:
       - path: _test\.go$
         linters: [containedctx, contextcheck, bodyclose, unparam]
       # In tests and the suite a deferred Close has nobody to report to.
-      - path: (_test\.go$|^conformance/|^internal/testing/storetest/)
+      - path: (_test\.go$|^conformance/|^internal/testing/(behavior|storetest)/)
         linters: [errcheck]
         text: "Error return value of .*(Close|Rollback).* is not checked"
       # The suite and the containers are test code that lives outside of _test.go files:
