@@ -3,9 +3,9 @@
 //
 //	unset  everyday tests: those without a mark
 //	gate   also those marked [Slow], as in .ci/run
-//	1      all tests, as in .ci/long
+//	1      also those marked [Nightly], as in .ci/long
 //
-// OUTBOX_FULL=1 runs all tests too, and the suites at full size.
+// OUTBOX_FULL=1 is for a release. It runs all tests, in every combination and at full size.
 //
 // The package also skips tests that lack a server or a program.
 package long
@@ -18,14 +18,19 @@ import (
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
 )
 
-// all reports whether all tests run. No mark may skip a test then.
-func all() bool {
-	return os.Getenv("OUTBOX_LONG") == "1" || os.Getenv("OUTBOX_FULL") == "1"
+// Full reports whether tests run in every combination and at full size. No mark may skip a test then.
+func Full() bool {
+	return os.Getenv("OUTBOX_FULL") == "1"
+}
+
+// nightly reports whether the tests marked [Nightly] run.
+func nightly() bool {
+	return Full() || os.Getenv("OUTBOX_LONG") == "1"
 }
 
 // Enabled reports whether the tests marked [Slow] run.
 func Enabled() bool {
-	return all() || os.Getenv("OUTBOX_LONG") == "gate"
+	return nightly() || os.Getenv("OUTBOX_LONG") == "gate"
 }
 
 const remedy = "; set OUTBOX_LONG=1 to run it"
@@ -41,8 +46,17 @@ func Slow(tb testing.TB, why string) {
 // Nightly keeps a test out of an everyday run and out of the gate.
 func Nightly(tb testing.TB, why string) {
 	tb.Helper()
-	if !all() {
+	if !nightly() {
 		tb.Skip("nightly test: " + why + remedy)
+	}
+}
+
+// Release skips a test unless OUTBOX_FULL=1 is set. Use it only for a test that repeats another one,
+// in a further combination or at a larger size.
+func Release(tb testing.TB, why string) {
+	tb.Helper()
+	if !Full() {
+		tb.Skip("release test: " + why + "; set OUTBOX_FULL=1 to run it")
 	}
 }
 
@@ -63,7 +77,7 @@ func NightlyScenarios(t *testing.T, why string, names ...string) {
 
 // Size returns full with OUTBOX_FULL=1, and usual otherwise.
 func Size(full, usual int) int {
-	if os.Getenv("OUTBOX_FULL") == "1" {
+	if Full() {
 		return full
 	}
 	return usual

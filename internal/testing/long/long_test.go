@@ -15,6 +15,10 @@ import (
 func setLevel(t *testing.T, level string) {
 	t.Setenv("OUTBOX_LONG", level)
 	t.Setenv("OUTBOX_FULL", "")
+	if level == "full" {
+		t.Setenv("OUTBOX_LONG", "")
+		t.Setenv("OUTBOX_FULL", "1")
+	}
 }
 
 // A recorder notes a skip and goes on.
@@ -33,14 +37,15 @@ func TestMarks(t *testing.T) {
 	}{
 		{"Slow", long.Slow, map[string]bool{"": true}},
 		{"Nightly", long.Nightly, map[string]bool{"": true, "gate": true}},
+		{"Release", long.Release, map[string]bool{"": true, "gate": true, "1": true}},
 		{"NightlyUnderRace", long.NightlyUnderRace, map[string]bool{"": race.Enabled, "gate": race.Enabled}},
 	} {
-		for _, level := range []string{"", "gate", "1"} {
+		for _, level := range []string{"", "gate", "1", "full"} {
 			setLevel(t, level)
 			r := &recorder{TB: t}
 			c.mark(r, "is an example")
 			if r.skipped != c.skips[level] {
-				t.Errorf("%s with OUTBOX_LONG=%s: skipped is %t, want %t", c.name, level, r.skipped, c.skips[level])
+				t.Errorf("%s at level %q: skipped is %t, want %t", c.name, level, r.skipped, c.skips[level])
 			}
 		}
 	}
