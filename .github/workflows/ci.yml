@@ -17,33 +17,49 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  # The gate.
+  # The gate. Its linter cannot read a newer Go, so raise LINT_VERSION in the Makefile with go-version.
   run:
     runs-on: ubuntu-latest
     timeout-minutes: 90
+    env:
+      OUTBOX_CI_RESULTS: /tmp/outbox-ci
     steps:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the upgrade test builds the released programs
       - uses: actions/setup-go@v7
         with:
-          go-version: stable
+          go-version: "1.26"
           cache-dependency-path: |
             go.sum
             test/go.sum
             .ci/tools/go.sum
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
+      - name: make room for the images and caches
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - run: .ci/in-docker .ci/run
+        timeout-minutes: 75 # before the job's limit, so that the logs are uploaded
+      - name: pack the results, which belong to root
+        if: failure()
+        run: sudo tar --create --file results.tar --directory "$OUTBOX_CI_RESULTS" .
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: results
+          path: results.tar
 
   # What needs no server, and the command, where people run it.
   platforms:
-    name: ${{ matrix.os }}
+    name: ${{ matrix.os }}, go ${{ matrix.go }}
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 30
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
         os: [ubuntu-latest, windows-latest, macos-latest]
+        go: ["1.26"]
+        include:
+          - { os: ubuntu-latest, go: stable }
     env:
       OUTBOX_TEST_CONTAINERS: "off"
       OUTBOX_REQUIRE: sqlite
@@ -51,7 +67,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: stable
+          go-version: ${{ matrix.go }}
       - run: go build ./...
       - run: go vet ./...
       - run: go vet -C test ./...
@@ -66,14 +82,14 @@ jobs:
   # What a release would be made of, but for the publishing.
   release:
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0
       - uses: actions/setup-go@v7
         with:
-          go-version: stable
+          go-version: "1.26"
       - uses: docker/setup-qemu-action@v4
       - uses: docker/setup-buildx-action@v4
       - uses: anchore/sbom-action/download-syft@v0

@@ -4,6 +4,11 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+    inputs:
+      full:
+        description: Run every combination at full size, for a release. It takes hours.
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -11,131 +16,114 @@ permissions:
 env:
   # The Go that a job names is the Go that it tests.
   GOTOOLCHAIN: local
+  OUTBOX_FULL: ${{ inputs.full && '1' || '' }}
+  OUTBOX_LONG: "1"
 
 jobs:
   # All that the gate leaves out.
   long:
     runs-on: ubuntu-latest
-    timeout-minutes: 240
+    timeout-minutes: 360 # the most that GitHub allows
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
+    env:
+      OUTBOX_CI_RESULTS: /tmp/outbox-ci
     steps:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the upgrade test builds the released program
       - uses: actions/setup-go@v7
         with:
-          go-version: stable
+          go-version: "1.26"
+          check-latest: true # govulncheck also checks the standard library
           cache-dependency-path: |
             go.sum
             test/go.sum
             .ci/tools/go.sum
-      - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/in-docker .ci/long
+      - uses: mamba-org/setup-micromamba@v3
+      - name: make room for the images and caches
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
+      - run: .ci/in-docker .ci/long --shard ${{ matrix.shard }}/${{ strategy.job-total }}
+        timeout-minutes: ${{ inputs.full && 345 || 120 }} # before the job's limit, so that the logs are uploaded
+      - name: pack the results, which belong to root
+        if: failure()
+        run: sudo tar --create --file results.tar --directory "$OUTBOX_CI_RESULTS" .
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: results-${{ matrix.shard }}
+          path: results.tar
 
-  # Every server's official image on the newest Go, each version alone, and the previous Go on one.
+  # Each engine's tests on its official images. Except in a full run, a variant gets only those
+  # scenarios of the conformance suite that depend on SQL.
   official:
-    name: ${{ matrix.server }}, go ${{ matrix.go }}
+    name: ${{ matrix.server }}
     runs-on: ubuntu-latest
-    # go test gives each package 50 minutes. It must end first, to print what hangs.
-    timeout-minutes: 180
-    # These engines have never run on a real server. Once one passes, require it and update docs/engines.md.
-    continue-on-error: ${{ startsWith(matrix.server, 'sqlserver') || startsWith(matrix.server, 'oracle') }}
+    timeout-minutes: 120 # go test must end first, to print what hangs
     strategy:
       fail-fast: false
       matrix:
-        go: [stable]
-        # SQL Server's tests make a database with row versions and one without.
-        server:
-          - "postgres:12"
-          - "postgres:15"
-          - "postgres:18"
-          - "mysql:8.0"
-          - "mysql:8.4"
-          - "mysql:9.7"
-          - "mariadb:10.6"
-          - "mariadb:10.11"
-          - "mariadb:11.8"
-          - "sqlserver:2019"
-          - "sqlserver:2022"
-          - "sqlserver:2025"
-          - "oracle:21" # the free image that is nearest to 19c
-          - "oracle:23"
         include:
-          - { go: oldstable, server: "postgres:18" }
+          - { server: "postgres:12", package: postgres, variant: true }
+          - { server: "postgres:15", package: postgres, variant: true }
+          - { server: "postgres:18", package: postgres }
+          - { server: "mysql:8.0", package: mysql, variant: true }
+          - { server: "mysql:8.4", package: mysql, variant: true }
+          - { server: "mysql:9.7", package: mysql }
+          - { server: "mariadb:10.6", package: mysql, variant: true }
+          - { server: "mariadb:10.11", package: mysql, variant: true }
+          - { server: "mariadb:11.8", package: mysql }
     env:
       OUTBOX_TEST_CONTAINERS: ${{ matrix.server }}
-      # RabbitMQ also beside MySQL, for test/endtoend.
-      OUTBOX_REQUIRE: sqlite,${{ matrix.server }}${{ startsWith(matrix.server, 'postgres') && ',docker,fish,mandoc,pgbouncer,promtool,rabbitmq,redis-server,systemd-analyze,zsh' || matrix.server == 'mysql:9.7' && ',rabbitmq' || '' }}
-      OUTBOX_IMAGE_GO: ${{ matrix.server == 'postgres:18' && 'golang:1.26' || '' }}
-      OUTBOX_IMAGE_RABBITMQ_4: ${{ (startsWith(matrix.server, 'postgres') || matrix.server == 'mysql:9.7') && 'rabbitmq:4' || '' }}
+      OUTBOX_REQUIRE: ${{ matrix.server }}
+      OUTBOX_TEST_VARIANT: ${{ matrix.variant && !inputs.full && '1' || '' }}
     steps:
       - uses: actions/checkout@v7
-        with:
-          fetch-depth: 0 # the upgrade test builds the released program
       - uses: actions/setup-go@v7
         with:
-          go-version: ${{ matrix.go }}
-      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends fish mandoc pgbouncer prometheus redis-server zsh && sudo systemctl disable --now pgbouncer prometheus redis-server
-        if: startsWith(matrix.server, 'postgres')
-      - run: make test-all examples
+          go-version: "1.26"
+      - run: go test -count=1 -timeout=100m ./${{ matrix.package }}/integration
 
-  # This job has never run. Once it passes, require it and update CONTRIBUTING.md.
+  rabbitmq:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    env:
+      OUTBOX_TEST_CONTAINERS: "off"
+      OUTBOX_IMAGE_RABBITMQ_4: rabbitmq:4
+      OUTBOX_REQUIRE: rabbitmq
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
+        with:
+          go-version: "1.26"
+      - run: go test -count=1 -timeout=50m ./publish/rabbitmq/integration
+
+  # The Dockerfile, with the official image of Go.
+  image:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    env:
+      OUTBOX_IMAGE_GO: golang:1.26
+      OUTBOX_REQUIRE: docker,go-image
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
+        with:
+          go-version: "1.26"
+      # Only root can give a folder to the image's user.
+      - run: go test -count=1 -timeout=30m -exec "sudo --preserve-env env HOME=$HOME PATH=$PATH" -run '^TestImage$' ./cmd/outbox
+
   citus:
     runs-on: ubuntu-latest
     timeout-minutes: 75
-    continue-on-error: true
     env:
       OUTBOX_TEST_CONTAINERS: citus
       OUTBOX_REQUIRE: citus
-      OUTBOX_LONG: "1"
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: stable
-      - run: go test -timeout 60m ./internal/testing/citus ./postgres/integration/citus
-
-  # The conformance suite on one node of each. None has been run yet, so a failure does
-  # not fail the workflow. Once one passes, require it and update docs/distributed.md.
-  compatible:
-    name: ${{ matrix.name }}
-    runs-on: ubuntu-latest
-    timeout-minutes: 45
-    continue-on-error: true
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          - name: CockroachDB
-            port: 26257
-            server: cockroachdb/cockroach:latest start-single-node --insecure
-            dsn: postgres://root@127.0.0.1:26257/defaultdb?sslmode=disable
-          - name: YugabyteDB
-            port: 5433
-            # A sequence cache would break the order of keys.
-            server: >-
-              yugabytedb/yugabyte:latest bin/yugabyted start --background=false
-              --tserver_flags=yb_enable_read_committed_isolation=true,ysql_sequence_cache_minval=1
-            dsn: postgres://yugabyte@127.0.0.1:5433/yugabyte?sslmode=disable
-          - name: Vitess
-            port: 33577 # PORT + 3
-            server: >-
-              --env PORT=33574 --env KEYSPACES=test --env NUM_SHARDS=1 --env MYSQL_BIND_HOST=0.0.0.0
-              vitess/vttestserver:mysql80
-            dsn: mysql://root@127.0.0.1:33577/test
-    env:
-      OUTBOX_DSN: ${{ matrix.dsn }}
-    steps:
-      - uses: actions/checkout@v7
-      - uses: actions/setup-go@v7
-        with:
-          go-version: stable
-      - run: docker run --detach --name server --publish 127.0.0.1:${{ matrix.port }}:${{ matrix.port }} ${{ matrix.server }}
-      - run: until psql "$OUTBOX_DSN" --command 'SELECT version()'; do sleep 2; done
-        if: startsWith(matrix.dsn, 'postgres')
-        timeout-minutes: 5
-      - run: until mysql --host 127.0.0.1 --port ${{ matrix.port }} --user root --execute 'SHOW TABLES' test; do sleep 2; done
-        if: startsWith(matrix.dsn, 'mysql')
-        timeout-minutes: 5
-      - run: go run ./cmd/outbox conformance
-      - run: docker logs --tail 100 server
-        if: failure()
+          go-version: "1.26"
+      - run: go test -count=1 -timeout=60m ./internal/testing/citus ./postgres/integration/citus

@@ -25,7 +25,8 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v7
         with:
-          go-version: stable
+          go-version: "1.26"
+          check-latest: true # a release gets the newest security fixes
       - uses: docker/setup-qemu-action@v4
       - uses: docker/setup-buildx-action@v4
       - uses: docker/login-action@v4
