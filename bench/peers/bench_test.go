@@ -48,8 +48,13 @@ func BenchmarkRelay(b *testing.B) {
 var nanoseconds = map[string]float64{"server-CPU-ns/message": 1e3, "median-ns": 1e6, "p99-ns": 1e6}
 
 // report runs a measure, and reports its first figures in these units. It leaves out those that the server does not provide.
+// With -short, the load only shows that the measure works.
 func report(b *testing.B, dsn, name string, o ours, w workload, units ...string) {
 	b.Helper()
+	if testing.Short() {
+		w.messages /= 50
+		w.duration /= 15
+	}
 	e, err := engineOf(dsn)
 	if err != nil {
 		b.Fatal(err)

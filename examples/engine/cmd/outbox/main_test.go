@@ -11,7 +11,7 @@ import (
 func TestCommand(t *testing.T) {
 	folder := t.TempDir()
 	program := filepath.Join(folder, "outbox.exe") // Windows needs the ending
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, ".").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s", "-o", program, ".").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	for _, step := range []struct{ args, stdin, want string }{
