@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"database/sql"
+	"slices"
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -39,5 +40,15 @@ func TestChooseDueTakesFewQueries(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestChooseDueOrdersTheHeadsOfAKey(t *testing.T) {
+	key := sql.Null[int64]{Valid: true} // its hash is 0, as for rows without a key
+	heads := []Due{{Key: key, Seq: 3}, {Seq: 4}, {Key: key, Seq: 1}, {Seq: 2}}
+	runs, err := ChooseDue(heads, dialect.Limit{Rows: 9}, nil)
+	want := [][]Due{{heads[2], heads[0]}, {heads[1]}, {heads[3]}}
+	if err != nil || !slices.EqualFunc(runs, want, slices.Equal) {
+		t.Errorf("got %v and the error %v, want %v", runs, err, want)
 	}
 }

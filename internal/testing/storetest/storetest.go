@@ -89,6 +89,7 @@ var tests = []test{
 	{"SelectionSparesTwins", testSelectionSparesTwins},
 	{"SelectionFilters", testSelectionFilters},
 	{"UndoInParts", testUndoInParts},
+	{"UndoRaced", testUndoRaced},
 	{"UndoBegunByOlderRelease", testUndoBegunByOlderRelease},
 	{"UndoWithoutDueTime", testUndoWithoutDueTime},
 	{"ReplayOrdersDiscarded", testReplayOrdersDiscarded},
