@@ -37,7 +37,7 @@ func Of(text string) []Mutant {
 }
 
 var (
-	token = regexp.MustCompile(`--.*|/\*(?s:.*?)\*/|(?:'[^']*')+|(?:"[^"]*")+|(?:` + "`[^`]*`" + `)+|[\w.@$?:]+|->>|<>|[<>]=?|\S`)
+	token = regexp.MustCompile(`--.*|/\*(?s:.*?)\*/|(?:'[^']*')+|(?:"[^"]*")+|(?:` + "`[^`]*`" + `)+|[\w.@$?:]+|->>|<<|>>|<>|[<>]=?|\S`)
 	clock = regexp.MustCompile(`(?i)timestamp|unixepoch|SYSUTC`)
 	fixed = regexp.MustCompile(`^('.*'|\d+|ANY .*)$`)
 	locks = []*regexp.Regexp{

@@ -23,6 +23,10 @@ func TestOf(t *testing.T) {
 			"WHERE ((a <= clock_timestamp() AND 1 = 0) OR b)",
 			"WHERE (a <= clock_timestamp() OR (b AND 1 = 0))",
 		},
+		"WHERE a << 1 = b >> $1": {
+			"WHERE a << 1 >= b >> $1",
+			"WHERE a << 1 <= b >> $1",
+		},
 		"LIMIT $1 FOR UPDATE SKIP LOCKED": {
 			"LIMIT $1 + 1 FOR UPDATE SKIP LOCKED",
 			"LIMIT $1 - 1 FOR UPDATE SKIP LOCKED",
