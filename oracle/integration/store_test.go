@@ -9,7 +9,6 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
 )
@@ -40,12 +39,7 @@ var engine = &storetest.Engine{
 
 func TestStore(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		storetest.Run(t, func(t *testing.T) *storetest.Fixture {
-			if strings.HasSuffix(t.Name(), "/SettleMany") {
-				long.Nightly(t, "settles many rows")
-			}
-			return &unmigrated(t, server.DSN).Fixture
-		})
+		storetest.Run(t, func(t *testing.T) *storetest.Fixture { return &unmigrated(t, server.DSN).Fixture })
 	})
 }
 

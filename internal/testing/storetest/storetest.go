@@ -8,13 +8,6 @@
 // The package imports no driver and starts no server, so tests beside an engine's code may use it.
 package storetest
 
-import (
-	"fmt"
-	"testing"
-
-	"github.com/outbox-suite/outbox/dialect"
-)
-
 // A test is one case of the suite.
 type test struct {
 	name string
@@ -162,21 +155,4 @@ var tests = []test{
 	{"ReplayNewIDs", testReplayNewIDs},
 	{"Identity", testIdentity},
 	{"NewerSchema", testNewerSchema},
-}
-
-// Run runs the suite. Each test calls unmigrated for a new outbox without tables.
-func Run(t *testing.T, unmigrated func(*testing.T) *Fixture) {
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			f := unmigrated(t)
-			f.Migrate()
-			test.run(f)
-		})
-	}
-	for range 5 {
-		t.Run("MigrateRaced", func(t *testing.T) { testMigrateRaced(unmigrated(t)) })
-	}
-	for _, n := range []int{1, 33, dialect.MaxLanes} {
-		t.Run(fmt.Sprint("Lanes=", n), func(t *testing.T) { testLanes(unmigrated(t), n) })
-	}
 }

@@ -1,0 +1,63 @@
+package storetest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// ownTables names the tests that need a new outbox.
+var ownTables = []string{
+	"EditDuringMove", "EraseDuringMove", "Identity", "MoveHoldsLanes", "NewerSchema", "Reports", "Stamp", // they change the schema
+	"Discard", "ParkedFilters", "Purge", "SettleMoves", // they expect sequences to start at 1
+	"ShelfCostFlat", // deleted rows would count
+}
+
+// Run runs the suite. It calls unmigrated for a new outbox without tables.
+//
+// A migration costs more than most tests, so those share one outbox. Each finds it empty, and has a new
+// store and pool.
+func Run(t *testing.T, unmigrated func(*testing.T) *Fixture) {
+	migrated := func(t *testing.T) *Fixture {
+		f := unmigrated(t)
+		f.Migrate()
+		return f
+	}
+	shared := migrated(t)
+	for _, test := range tests {
+		passed := t.Run(test.name, func(t *testing.T) {
+			if slices.Contains(ownTables, test.name) {
+				test.run(migrated(t))
+				return
+			}
+			test.run(shared.reuse(t))
+		})
+		if !passed {
+			shared = migrated(t) // the test may have left locks
+		}
+	}
+	for range 5 {
+		t.Run("MigrateRaced", func(t *testing.T) { testMigrateRaced(unmigrated(t)) })
+	}
+	for _, n := range []int{1, 33, dialect.MaxLanes} {
+		t.Run(fmt.Sprint("Lanes=", n), func(t *testing.T) { testLanes(unmigrated(t), n) })
+	}
+}
+
+// reuse empties the outbox, and returns a fixture for another test on it. Sequences keep their values.
+func (f *Fixture) reuse(t *testing.T) *Fixture {
+	t.Helper()
+	g := f.in(t)
+	g.Clear()
+	for table := range strings.FieldsSeq("{inbox} {revision} {progress} {audit} {relay} {receiver} {control}") {
+		g.Exec(`DELETE FROM ` + table)
+	}
+	g.Exec(`UPDATE {lane} SET epoch = 0, served_at = {past}`)
+	g.Exec(`UPDATE {meta} SET purge_at = {past}`)
+	g.DB = g.Open(g.DSN)
+	g.Bind()
+	return g
+}
