@@ -28,7 +28,7 @@ compile:
 # Servers are part of what is tested, so no result may come from Go's cache. By default, the
 # race detector delays the exit of every child process by a second.
 test-all: compile ## all tests with the race detector, on every available server
-	export OUTBOX_LONG=$(LONG) GORACE=atexit_sleep_ms=0 GOFLAGS="$$(go env GOFLAGS) $(RACE) -vet=off -count=1 -timeout=50m -p=2 $(value TESTFLAGS)"; $(call go,test,$(if $(JSON),-json))
+	export OUTBOX_LONG=$(LONG) GORACE=atexit_sleep_ms=0 GOFLAGS="$$(go env GOFLAGS) $(RACE) -vet=off -count=1 -timeout=$(if $(OUTBOX_FULL),5h,50m) -p=2 $(value TESTFLAGS)"; $(call go,test,$(if $(JSON),-json))
 
 examples: ## vet and test the other modules: examples and peers
 	for m in $(MODULES); do (cd $$m && go vet ./... && OUTBOX_LONG=1 go test -count=1 $(TESTFLAGS) ./...) || exit 1; done

@@ -5,14 +5,13 @@ command -v go >/dev/null || PATH=$PATH:/usr/local/go/bin
 export GOTOOLCHAIN=local
 export GOGC=300 # trades memory for time, in the compiler and in tests
 
-readonly DEBIAN_PACKAGES=(
+debian_packages=(
 	ca-certificates # for Go's downloads
 	debootstrap     # for the images
 	openjdk-17-jdk-headless maven # for Kafka and Artemis
 	docker.io       # for testcontainers
 	iptables        # for Docker's networks
 	gcc libc6-dev   # for -race
-	git             # for go build's version stamp
 	fish zsh        # for the completion's tests
 	make
 	mandoc          # for the manual page's
@@ -25,6 +24,9 @@ readonly DEBIAN_PACKAGES=(
 	sqlite3         # for the backups' tests
 	systemd         # for systemd-analyze
 )
+
+# What no step may skip. Each step adds its servers.
+export OUTBOX_REQUIRE=sqlite,artemis,dump-tools,fish,mandoc,moto,promtool,redis-8,redis-server,routines,systemd-analyze,zsh
 
 tmp=$(mktemp -d)
 
@@ -105,58 +107,25 @@ start_docker() {
 	done
 }
 
-# build_images NAME...: builds images of .ci/images, and sets OUTBOX_IMAGE_MYSQL_9_7 and the like.
-build_images() {
-	local name image variable
-	for name; do
-		image=$(.ci/images/build "$name" 2>"$tmp/image.log") || { tail -n 50 "$tmp/image.log"; return 1; }
-		variable=${name^^}
-		export "OUTBOX_IMAGE_${variable//[-.]/_}=$image"
-		echo "$name is image $image"
-	done
-}
-
-# conda DIR PACKAGE...: programs in versions that Debian lacks.
-conda() {
-	local dir=$1
-	shift
-	micromamba create --yes --quiet --prefix "$dir" --channel conda-forge "$@" >"$tmp/conda.log" 2>&1 ||
-		{ tail -n 30 "$tmp/conda.log"; return 1; }
-}
-
 check_leftovers() {
 	local left
-	left=$(orphans) && [[ -z $left ]] || { echo "the tests left containers behind: $left"; return 1; }
+	left=$(orphans) && [[ -z $left ]] || { echo "FAILED: the tests left containers behind: $left"; return 1; }
 }
 
-# install_programs: gets Kafka, Artemis, moto, Redis 8, MySQL's client, the linters and the packages of examples/node.
-install_programs() {
-	.ci/kafka/kafka jars && .ci/artemis/artemis jars && .ci/moto/moto packages &&
-		npm ci --prefix examples/node --no-audit --no-fund --loglevel=error &&
-		conda "$tmp/programs" redis-server=8.6.1 mysql-client=9.7.1 ruff=0.16.9 \
-			"golangci-lint=$(sed --quiet 's/^LINT_VERSION := //p' Makefile)"
-}
-
-# prepare PACKAGE...: installs these packages and the usual ones, starts Docker, and sets up
-# PostgreSQL 15 and the tests' environment.
+# prepare: installs the packages, starts Docker, and sets up the tests' environment.
 prepare() {
 	say "packages"
 	# Some machines have Node.js from elsewhere, beside which Debian's npm cannot be installed.
-	command -v npm >/dev/null || set -- "$@" nodejs npm
-	install_packages "${DEBIAN_PACKAGES[@]}" "$@"
+	command -v npm >/dev/null || debian_packages+=(nodejs npm)
+	install_packages "${debian_packages[@]}"
 	go version
 	start_docker
-	export OUTBOX_TEST_REDIS_8=$tmp/programs/bin/redis-server OUTBOX_TEST_MYSQL_CLIENT=$tmp/programs/bin
 	ln --symbolic /usr/lib/postgresql/15 "$tmp/postgres15"
 	chmod 711 "$tmp" # the servers run as other users
 	mount --types tmpfs tmpfs "$scratch" || echo "test data stays on disk, which is slower"
 	chmod 1777 "$scratch"
-	init_postgres 15
-	unset OUTBOX_TEST_{POSTGRES,MYSQL,MARIADB}_DSN OUTBOX_LONG OUTBOX_FULL
+	unset OUTBOX_TEST_{POSTGRES,MYSQL,MARIADB}_DSN OUTBOX_LONG OUTBOX_TEST_VARIANT
 	export OUTBOX_TEST_CONTAINERS=off OUTBOX_TEST_NETWORK=host TESTCONTAINERS_RYUK_DISABLED=true TMPDIR=$scratch
-	# What no step may skip. Each step adds its servers.
-	export OUTBOX_REQUIRE=sqlite,dump-tools,fish,mandoc,promtool,redis-8,redis-server,routines,systemd-analyze,zsh
-	OUTBOX_REQUIRE+=,artemis,moto
 	# Google ships its emulator only from its own servers.
 	if [[ -n ${OUTBOX_TEST_PUBSUB_EMULATOR:-} ]] || dpkg-query --status google-cloud-cli-pubsub-emulator &>/dev/null; then
 		OUTBOX_REQUIRE+=,pubsub-emulator
@@ -168,4 +137,13 @@ prepare() {
 	else
 		echo "the tests of released programs DO NOT RUN: this clone lacks a released commit"
 	fi
+	say "tests"
+}
+
+# finish: waits for all steps, and reports on the run.
+finish() {
+	await_steps 0
+	((${#names[@]} < declared)) || touch "$warm_mark"
+	report
+	((${#names[@]} == 0)) || check_leftovers
 }

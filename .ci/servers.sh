@@ -21,7 +21,7 @@ init_postgres() {
 	install --owner=postgres --mode=600 <(echo "$password") "$dir/password"
 	ln --symbolic "$tmp/postgres$1/bin" "$dir/bin"
 	postgres "$dir/bin/initdb" --pgdata="$dir/data" --username=postgres --pwfile="$dir/password" \
-		--no-sync --encoding=UTF8 --locale=C.UTF-8 --auth-local=trust --auth-host=md5 >/dev/null
+		--no-sync --encoding=UTF8 --locale=C.UTF-8 --auth-local=trust --auth-host=md5 || return
 	cat >>"$dir/data/postgresql.conf" <<-END
 		listen_addresses = '127.0.0.1'
 		unix_socket_directories = ''
@@ -37,6 +37,8 @@ init_postgres() {
 # with_postgres VERSION COMMAND...: runs the command with a server, and requires it.
 with_postgres() {
 	local dir=$scratch/server.postgres$port status=0
+	[[ $1 == 15 ]] || conda "postgres$1" "postgresql=$1" tzdata || return
+	once "data$1" init_postgres "$1" || return
 	next_port
 	cp --archive "$scratch/postgres$1" "$dir" &&
 		postgres "$dir/bin/pg_ctl" --pgdata="$dir/data" --options="-p $port" --log="$dir/log" --wait --silent start ||
@@ -61,12 +63,12 @@ init_mysql() {
 	local dir=$scratch/mysql
 	install --directory --owner=nobody "$dir"
 	install --owner=nobody --mode=600 <(printf '%s;\n' "ALTER USER root@localhost IDENTIFIED BY '$password'" "CREATE DATABASE test") "$dir/init.sql"
-	"$tmp/mysql/bin/mysqld" --no-defaults --initialize-insecure --user=nobody --datadir="$dir/data" >"$dir/log" 2>&1 ||
-		{ cat "$dir/log"; return 1; }
+	"$tmp/mysql/bin/mysqld" --no-defaults --initialize-insecure --user=nobody --datadir="$dir/data"
 }
 
 # with_mysql COMMAND...: runs the command with a MySQL 8.0, and requires it.
 with_mysql() {
+	conda mysql mysql-server=8.0.19 && once mysql-data init_mysql || return
 	local dir=$scratch/server.mysql$port deadline=$((SECONDS + 180)) status=0 pid
 	next_port
 	cp --archive "$scratch/mysql" "$dir" || return

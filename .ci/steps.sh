@@ -1,8 +1,7 @@
-# Runs the steps of .ci/run or .ci/long side by side and reports on them. Its argument is a regular
-# expression that selects steps by name, in any case. It needs the folder $tmp, and $fresh.
+# Runs the steps of .ci/run or .ci/long side by side and reports on them. It needs options.sh,
+# results.sh, $fresh, and the function prepare, which it calls before the first step.
 
-readonly only=${1,,}
-chosen=               # set once a step has matched
+declared=0 chosen=0 resumed=0 # counts of steps
 slots=1
 names=()              # of the steps, by number
 declare -A running=() # the numbers of the running steps, by process
@@ -14,15 +13,14 @@ limit=                # the seconds that the whole run should take
 # can starve all other steps and containers. A control group for each step shares it evenly.
 # Under cgroup v2 with systemd, sessions do not count and the groups are not needed.
 groups=$(awk -F: '$2 ~ /(^|,)cpu(,|$)/ { print "/sys/fs/cgroup/cpu" $3 }' /proc/self/cgroup)
-[[ -z $groups ]] || groups=$(mktemp --directory "$groups/outbox-ci.XXX") || groups=
+[[ -z $groups ]] || groups=$(mktemp --directory "$groups/outbox-ci.XXX" 2>/dev/null) || groups=
 
 say() { printf '\n=== %s, at %d s\n' "$*" "$SECONDS"; }
 
-# stage NAME SLOTS: waits for all steps. From then on, SLOTS steps run at a time.
+# stage SLOTS: waits for all steps. From then on, SLOTS steps run at a time.
 stage() {
 	await_steps 0
-	say "$1"
-	slots=$2
+	slots=$1
 }
 
 # seconds WARM[/FRESH]: prints the number that applies to this machine.
@@ -37,11 +35,13 @@ step() {
 		share=$(seconds "$1")
 		shift
 	fi
-	[[ -n ${always:-} || ${1,,} =~ ${only:-.} ]] || return 0
-	[[ -n ${always:-} ]] || chosen=1
+	wanted "$1" || return 0
+	[[ -z $list ]] || { echo "$1" && return; }
+	((${#names[@]})) || prepare
 	await_steps $((slots - 1))
 	local n=${#names[@]}
 	names+=("$1") shares+=("$share")
+	rm --force "$(record "$1").passed"
 	set -m # a process group of its own, for stop_steps
 	(
 		set +m
@@ -49,14 +49,25 @@ step() {
 		began=$SECONDS port=$((10000 + 20 * n)) status=0
 		"${@:2}" || status=$?
 		echo $((SECONDS - began)) >"$tmp/$n.time"
+		((status)) || [[ -e $tmp/$n.not-run ]] || record_pass "$1"
 		exit "$status"
-	) </dev/null >"$tmp/$n.log" 2>&1 &
+	) </dev/null >"$(record "$1").log" 2>&1 &
 	set +m
 	running[$!]=$n
 }
 
+# wanted NAME: reports whether the options choose the next step. No other option changes a step's shard.
+wanted() {
+	((declared++ % ${shard#*/} + 1 == ${shard%/*})) && [[ ${1,,} =~ ${only:-.} ]] || return 1
+	((++chosen))
+	if [[ -n $resume && -e $(record "$1").passed ]]; then
+		((++resumed))
+		return 1
+	fi
+}
+
 # not_run REASON: ends a step that this machine cannot run. The report names it, and does not fail.
-not_run() { echo "$1" >"$tmp/$n.not-run"; }
+not_run() { echo "$1" | tee "$tmp/$n.not-run"; }
 
 # await_steps N: waits until at most N steps run.
 await_steps() {
@@ -70,11 +81,11 @@ await_steps() {
 			if [[ -e $tmp/$n.not-run ]]; then
 				echo "--- ${names[n]}: NOT RUN: $(cat "$tmp/$n.not-run")" | tee --append "$tmp/not-run"
 			elif wait "$pid"; then
-				cat "$tmp/$n.log"
+				cat "$(record "${names[n]}")".{passed,log} 2>/dev/null || true # only one exists
 				echo "--- ${names[n]}: passed in $(cat "$tmp/$n.time") s"
 			else
 				failed+=("$n")
-				echo "--- ${names[n]}: FAILED; $tmp/$n.log follows at the end"
+				echo "--- ${names[n]}: FAILED: see $(record "${names[n]}").log"
 			fi
 		done
 	done
@@ -99,11 +110,13 @@ time_line() {
 # report: prints each failure and each step's time. It fails unless every step passed. A time fails
 # nothing, since the machine may be slow or busy.
 report() {
-	local n other=
+	local n other='' part=''
+	((chosen)) || refuse "no step of shard $shard matches '$only'"
+	[[ -z $list ]] || return 0
 	await_steps 0
 	for n in "${failed[@]}"; do
 		say "output of ${names[n]}"
-		grep --text --invert-match --extended-regexp '🐳|✅|⏳|🔔|🚫' "$tmp/$n.log" || true # testcontainers' progress
+		grep --text --invert-match --extended-regexp '🐳|✅|⏳|🔔|🚫' "$(record "${names[n]}").log" || true # testcontainers' progress
 	done
 	say "times${fresh:+ on a fresh machine}"
 	for n in "${!names[@]}"; do
@@ -111,6 +124,8 @@ report() {
 	done | sort --numeric-sort --reverse
 	time_line "$SECONDS" "$limit" "the whole run"
 	say "finished"
+	echo "the results are in $results"
+	[[ -z $resume ]] || echo "$resumed of $chosen steps had passed before"
 	for n in "${failed[@]}"; do
 		echo "FAILED: ${names[n]}"
 	done
@@ -118,6 +133,6 @@ report() {
 		cat "$tmp/not-run"
 		other=" other"
 	fi
-	[[ -n $chosen ]] || { echo "no step matches $only"; return 1; }
-	((${#failed[@]} == 0)) && echo "every$other step${only:+ that matches $only} passed"
+	[[ $shard == 1/1 ]] || part=" of shard $shard"
+	((${#failed[@]} == 0)) && echo "every$other step$part${only:+ that matches $only} passed"
 }

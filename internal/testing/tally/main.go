@@ -1,4 +1,4 @@
-// Command tally reads the output of go test -json. It prints each failure, and how many tests passed and
+// Command tally reads the output of go test -json. It prints each failure and slow test, and how many tests passed and
 // skipped in each package. It fails unless a test passed in every package, so a step
 // of CI cannot pass by skipping everything. It leaves other failures to go test's exit code.
 package main
@@ -27,7 +27,13 @@ func main() {
 }
 
 // An event is a line of go test -json. Test is empty in the events of a whole package.
-type event struct{ Action, Package, Test, Output string }
+type event struct {
+	Action, Package, Test, Output string
+	Elapsed                       float64 // seconds
+}
+
+// slow is the number of seconds from which a top-level test's time is printed.
+const slow = 20
 
 // A run holds what one package's tests have reported so far.
 type run struct {
@@ -86,6 +92,9 @@ func (r run) endTest(e event, out *log.Logger, show bool) {
 	}
 	if show {
 		out.Printf("%s", r.output[e.Test])
+	}
+	if e.Elapsed >= slow && !strings.Contains(e.Test, "/") {
+		out.Printf("slow\t%s\t%.0fs", e.Test, e.Elapsed)
 	}
 	delete(r.output, e.Test)
 }

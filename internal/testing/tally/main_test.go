@@ -16,6 +16,7 @@ func TestTally(t *testing.T) {
 		fails  bool
 	}{
 		{"Passed", "start:p output:p:A:noise pass:p:A skip:p:B output:p::ok pass:p", "ok\t1 passed, 1 skipped", false},
+		{"Slow", "start:p pass:p:A/noise pass:p:A pass:p", "slow\tA\t20s", false},
 		{"AllSkipped", "start:p skip:p:A pass:p", "0 passed, 1 skipped", true},
 		{"AllSubtestsSkipped", "start:p skip:p:A/b/c pass:p:A pass:p", "0 passed, 1 skipped", true},
 		{"OnePackageRanNothing", "start:p start:q pass:p:A pass:p pass:q", "0 passed, 0 skipped", true},
@@ -29,7 +30,7 @@ func TestTally(t *testing.T) {
 			var in, out bytes.Buffer
 			for text := range strings.FieldsSeq(c.events) {
 				parts := strings.Split(text+":::", ":")
-				err := json.NewEncoder(&in).Encode(event{parts[0], parts[1], parts[2], parts[3]})
+				err := json.NewEncoder(&in).Encode(event{parts[0], parts[1], parts[2], parts[3], slow})
 				if err != nil {
 					t.Fatal(err)
 				}
