@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
@@ -13,7 +12,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/movetest"
-	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/mysql"
 )
 
@@ -24,7 +22,7 @@ func TestConformance(t *testing.T) {
 			"Soak", "Operator/LargeRepairsAreExact", "Poll/IdleCostFlat", "Poll/OldSnapshotOpen")
 		long.NightlyScenarios(t, "repeats a call for each of its steps",
 			"Consumer/CutAtEveryStep", "Enqueue/CutAtEveryStep", "Inbox/CutAtEveryStep", "Lease/CutAtEveryStep", "Operator/CutAtEveryStep", "Settle/CutAtEveryStep")
-		conformance.Run(t, target(t, server.DSN, server))
+		enginetest.Conformance(t, target(t, server.DSN, server))
 	})
 }
 
@@ -49,35 +47,31 @@ func newest(t *testing.T, engine string, test func(t *testing.T, server *contain
 
 // TestConformanceOddNames runs the suite where every name must be quoted.
 func TestConformanceOddNames(t *testing.T) {
-	long.Nightly(t, "repeats the conformance suite")
+	long.NightlyOnce(t, "repeats scenarios of the conformance suite")
 	newest(t, "mariadb", func(t *testing.T, server *containers.Server) {
 		odd := target(t, server.DSN, server)
-		odd.Short, odd.Skip = true, storetest.SkipForNames()
-		odd.Soak = 5 * time.Second
 		odd.Place = func(ctx context.Context, own *conformance.Target, suffix string) (func(context.Context) error, error) {
 			own.Schema, own.Prefix = `Odd "x" `+suffix, "order"
 			return func(ctx context.Context) error { return run(ctx, server.DSN, "DROP DATABASE "+quote(own.Schema)) },
 				run(ctx, server.DSN, "CREATE DATABASE "+quote(own.Schema))
 		}
-		conformance.Run(t, odd)
+		enginetest.OtherNames(t, odd)
 	})
 }
 
 // TestConformanceOddOptions runs the suite with the least favourable session and driver
 // settings.
 func TestConformanceOddOptions(t *testing.T) {
-	long.Nightly(t, "repeats the conformance suite")
+	long.NightlyOnce(t, "repeats scenarios of the conformance suite")
 	newest(t, "mysql", func(t *testing.T, server *containers.Server) {
 		dsn := with(server.DSN,
 			"loc", "Asia/Tokyo", "clientFoundRows", "true", "parseTime", "true", "interpolateParams", "false",
 			"time_zone", "'+05:30'", "autocommit", "0", isolation(server), "'SERIALIZABLE'", "charset", "latin1")
 		odd := target(t, dsn, server)
-		odd.Short, odd.Skip = true, storetest.SkipForSessions()
-		odd.Soak = 5 * time.Second
 		// Without interpolateParams each statement takes two round trips. On the suite's slow network a lease renewal
 		// would then time out.
 		odd.Network = target(t, with(dsn, "interpolateParams", "true"), server).Network
-		conformance.Run(t, odd)
+		enginetest.OtherSessions(t, odd)
 	})
 }
 

@@ -17,20 +17,19 @@ import (
 func TestConformance(t *testing.T) {
 	long.Nightly(t, "runs the conformance suite")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		conformance.Run(t, target(t, server))
+		enginetest.Conformance(t, target(t, server))
 	})
 }
 
 // TestConformanceOddNames runs the suite with names that need quoting. Oracle allows no double
 // quote in a name.
 func TestConformanceOddNames(t *testing.T) {
-	long.Nightly(t, "repeats the conformance suite")
+	long.NightlyOnce(t, "repeats scenarios of the conformance suite")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		needsOracle(t, server.DSN, "it does not parse quoted names, so this would show no more than TestSchema/Names")
 		odd := target(t, server)
-		odd.Short = true
 		odd.Place = place(server, "Odd x ", "order")
-		conformance.Run(t, odd)
+		enginetest.OtherNames(t, odd)
 	})
 }
 
@@ -60,15 +59,14 @@ var oddSession = []string{
 
 // TestConformanceOddOptions runs the suite with oddSession.
 func TestConformanceOddOptions(t *testing.T) {
-	long.Nightly(t, "repeats the conformance suite")
+	long.NightlyOnce(t, "repeats scenarios of the conformance suite")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		needsOracle(t, server.DSN, "it has no NLS settings")
 		odd := target(t, server)
-		odd.Short = true
 		odd.Open = func(context.Context) (*sql.DB, error) { return openRetrying(server.DSN, oddSession...) }
 		// Other connections use default sessions.
 		odd.As, odd.Network = nil, nil
-		conformance.Run(t, odd)
+		enginetest.OtherSessions(t, odd)
 	})
 }
 

@@ -33,31 +33,29 @@ func TestConformance(t *testing.T) {
 		long.NightlyScenarios(t, "runs a long load", "Soak")
 		long.NightlyScenarios(t, "repeats a call for each of its steps",
 			"Consumer/CutAtEveryStep", "Enqueue/CutAtEveryStep", "Inbox/CutAtEveryStep", "Lease/CutAtEveryStep", "Operator/CutAtEveryStep", "Settle/CutAtEveryStep")
-		conformance.Run(t, target(t, server))
+		enginetest.Conformance(t, target(t, server))
 	})
 }
 
 // TestConformanceOddNames runs the suite where every name must be quoted, as users
 // who have the privileges of schema/grants.sql and no others.
 func TestConformanceOddNames(t *testing.T) {
-	long.Nightly(t, "repeats the conformance suite")
+	long.NightlyOnce(t, "repeats scenarios of the conformance suite")
 	server := containers.Servers(t, "postgres")[0]
 	odd := target(t, server)
-	odd.Short, odd.Skip = true, storetest.SkipForNames()
-	odd.Soak = 5 * time.Second
 	odd.As = as(t, server)
 	odd.Place = func(ctx context.Context, own *conformance.Target, suffix string) (func(context.Context) error, error) {
 		own.Schema, own.Prefix = `Odd "x" `+suffix, "order"
 		return func(ctx context.Context) error { return run(ctx, server.DSN, "DROP SCHEMA "+quote(own.Schema)) },
 			run(ctx, server.DSN, "CREATE SCHEMA "+quote(own.Schema))
 	}
-	conformance.Run(t, odd)
+	enginetest.OtherNames(t, odd)
 }
 
 // TestWatermarkReaderIsFound checks that the late-commit scenario fails a store that resumes
 // after the last row it read. It needs an engine with concurrent writers.
 func TestWatermarkReaderIsFound(t *testing.T) {
-	long.Nightly(t, "runs a scenario on a broken store")
+	long.NightlyOnce(t, "runs a scenario on a broken store")
 	found := target(t, containers.Servers(t, "postgres")[0])
 	found.Dialect = &watermark{Dialect: postgres.New(), seen: make(map[string]int64)}
 	found.Patience = 5 * time.Second
@@ -105,7 +103,7 @@ func (s *watermarkStore) Ready(ctx context.Context, db dialect.DB, lane int, aft
 // TestLooseFenceIsFound checks that the fence scenario fails a store that reads the lease
 // without locking it.
 func TestLooseFenceIsFound(t *testing.T) {
-	long.Nightly(t, "runs a scenario on a broken store")
+	long.NightlyOnce(t, "runs a scenario on a broken store")
 	found := target(t, containers.Servers(t, "postgres")[0])
 	found.Dialect = loose{postgres.New()}
 	report, err := conformance.Check(t.Context(), found, conformance.Options{Match: regexp.MustCompile("^Settle/FenceHoldsTheLane$")})

@@ -14,6 +14,6 @@ func TestSuiteLeavesNoRoutines(t *testing.T) {
 
 // TestFlawedRoutinesAreFound checks that the scenarios fail on routines that break a promise.
 func TestFlawedRoutinesAreFound(t *testing.T) {
-	long.Nightly(t, "runs scenarios on broken routines")
+	long.NightlyOnce(t, "runs scenarios on broken routines")
 	routinetest.FindsFlaws(t, target(t, containers.Servers(t, "postgres")[0]))
 }

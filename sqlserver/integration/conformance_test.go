@@ -19,23 +19,22 @@ import (
 func TestConformance(t *testing.T) {
 	long.Nightly(t, "runs the conformance suite")
 	onEachDatabase(t, func(t *testing.T, d database) {
-		conformance.Run(t, target(t, d))
+		enginetest.Conformance(t, target(t, d))
 	})
 }
 
 // TestConformanceNewDatabase runs the suite on a stand-in with the settings of a new database.
 func TestConformanceNewDatabase(t *testing.T) {
-	long.Nightly(t, "repeats the conformance suite")
-	conformance.Run(t, target(t, standInWith(t, "OFF")))
+	long.NightlyOnce(t, "repeats scenarios of the conformance suite")
+	enginetest.OtherServer(t, target(t, standInWith(t, "OFF")))
 }
 
 // TestConformanceOddNames runs the suite where every name must be quoted.
 func TestConformanceOddNames(t *testing.T) {
-	long.Nightly(t, "repeats the conformance suite")
+	long.NightlyOnce(t, "repeats scenarios of the conformance suite")
 	onEachDatabase(t, func(t *testing.T, d database) {
 		d.needsServer(t, "rules for names beyond those that TestSchema/Names covers")
 		odd := target(t, d)
-		odd.Short = true
 		odd.Place = func(ctx context.Context, own *conformance.Target, suffix string) (func(context.Context) error, error) {
 			own.Schema, own.Prefix = `Odd "x]" `+suffix, "order"
 			f := &fixture{storetest.Fixture{Tables: dialect.Tables{Schema: own.Schema, Prefix: own.Prefix}}, d}
@@ -50,14 +49,14 @@ func TestConformanceOddNames(t *testing.T) {
 			}
 			return remove, run(ctx, d.dsn, "CREATE SCHEMA "+quote(own.Schema))
 		}
-		conformance.Run(t, odd)
+		enginetest.OtherNames(t, odd)
 	})
 }
 
 // TestConformanceOddSessions runs the suite with the least favourable settings: SNAPSHOT
 // refuses READPAST, NOCOUNT hides row counts, and XACT_ABORT rolls back on any error.
 func TestConformanceOddSessions(t *testing.T) {
-	long.Nightly(t, "repeats the conformance suite")
+	long.NightlyOnce(t, "repeats scenarios of the conformance suite")
 	onEachDatabase(t, func(t *testing.T, d database) {
 		d.needsServer(t, "range locks, languages or ANSI options")
 		for name, settings := range map[string]string{
@@ -66,7 +65,6 @@ func TestConformanceOddSessions(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				odd := target(t, d)
-				odd.Short = true
 				odd.Source = "" // child processes would not use these settings
 				odd.Network = nil
 				odd.As = nil
@@ -78,7 +76,7 @@ func TestConformanceOddSessions(t *testing.T) {
 					connector.SessionInitSQL = settings
 					return sql.OpenDB(connector), nil
 				}
-				conformance.Run(t, odd)
+				enginetest.OtherSessions(t, odd)
 			})
 		}
 	})

@@ -13,7 +13,6 @@ import (
 	_ "github.com/lib/pq"
 	_ "github.com/uptrace/bun/driver/pgdriver"
 
-	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
@@ -55,9 +54,14 @@ func TestDrivers(t *testing.T) {
 	onEachDriver(t, func(_ *testing.T, f *storetest.Fixture) { pgtest.Everything(f) })
 }
 
-func TestOpenRows(t *testing.T) {
-	long.Nightly(t, "repeats a test of the store suite")
-	onEachDriver(t, func(_ *testing.T, f *storetest.Fixture) { f.CheckOpenRows() })
+func TestStoreDrivers(t *testing.T) {
+	long.NightlyOnce(t, "repeats the store suite")
+	server := containers.Servers(t, "postgres")[0]
+	for _, driver := range []string{"pq", "pgdriver"} {
+		t.Run(driver, func(t *testing.T) {
+			storetest.Run(t, func(t *testing.T) *storetest.Fixture { return pgtest.New(t, server.DSN+"#"+driver) })
+		})
+	}
 }
 
 func TestHiddenRollback(t *testing.T) {
@@ -106,14 +110,11 @@ func TestDriverIsRefusedByName(t *testing.T) {
 }
 
 func TestConformanceDrivers(t *testing.T) {
-	long.Nightly(t, "repeats the conformance suite")
+	long.NightlyOnce(t, "repeats scenarios of the conformance suite")
 	server := containers.Servers(t, "postgres")[0]
 	for _, driver := range []string{"pq", "pgdriver"} {
 		t.Run(driver, func(t *testing.T) {
-			other := pgtest.Target(server, server.DSN+"#"+driver)
-			other.Short, other.Soak = true, 2*time.Second
-			other.Skip = storetest.SkipForSessions()
-			conformance.Run(t, other)
+			enginetest.OtherSessions(t, pgtest.Target(server, server.DSN+"#"+driver))
 		})
 	}
 }

@@ -60,6 +60,21 @@ func Release(tb testing.TB, why string) {
 	}
 }
 
+// Variant reports whether OUTBOX_TEST_VARIANT=1 is set, and OUTBOX_FULL=1 is not. The servers are then
+// further versions of an engine, which repeat only the tests that a version can affect.
+func Variant() bool {
+	return os.Getenv("OUTBOX_TEST_VARIANT") == "1" && !Full()
+}
+
+// NightlyOnce is [Nightly] for a test that needs only one version of an engine: see [Variant].
+func NightlyOnce(tb testing.TB, why string) {
+	tb.Helper()
+	Nightly(tb, why)
+	if Variant() {
+		Release(tb, why+", and runs on another version")
+	}
+}
+
 // NightlyUnderRace is [Nightly] under the race detector, and does nothing without it.
 func NightlyUnderRace(tb testing.TB, why string) {
 	tb.Helper()

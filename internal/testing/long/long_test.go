@@ -15,6 +15,7 @@ import (
 func setLevel(t *testing.T, level string) {
 	t.Setenv("OUTBOX_LONG", level)
 	t.Setenv("OUTBOX_FULL", "")
+	t.Setenv("OUTBOX_TEST_VARIANT", "")
 	if level == "full" {
 		t.Setenv("OUTBOX_LONG", "")
 		t.Setenv("OUTBOX_FULL", "1")
@@ -37,6 +38,7 @@ func TestMarks(t *testing.T) {
 	}{
 		{"Slow", long.Slow, map[string]bool{"": true}},
 		{"Nightly", long.Nightly, map[string]bool{"": true, "gate": true}},
+		{"NightlyOnce", long.NightlyOnce, map[string]bool{"": true, "gate": true}},
 		{"Release", long.Release, map[string]bool{"": true, "gate": true, "1": true}},
 		{"NightlyUnderRace", long.NightlyUnderRace, map[string]bool{"": race.Enabled, "gate": race.Enabled}},
 	} {
@@ -47,6 +49,18 @@ func TestMarks(t *testing.T) {
 			if r.skipped != c.skips[level] {
 				t.Errorf("%s at level %q: skipped is %t, want %t", c.name, level, r.skipped, c.skips[level])
 			}
+		}
+	}
+}
+
+func TestVariant(t *testing.T) {
+	for level, want := range map[string]bool{"1": true, "full": false} {
+		setLevel(t, level)
+		t.Setenv("OUTBOX_TEST_VARIANT", "1")
+		r := &recorder{TB: t}
+		long.NightlyOnce(r, "is an example")
+		if r.skipped != want {
+			t.Errorf("at level %q: skipped is %t, want %t", level, r.skipped, want)
 		}
 	}
 }

@@ -4,12 +4,12 @@ package movetest
 import (
 	"context"
 	"database/sql"
-	"os"
 	"path/filepath"
 	"regexp"
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -19,7 +19,7 @@ func Run(t *testing.T, engine conformance.Target, match string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "outbox.db")
 	file := conformance.Target{Dialect: sqlite.New(), Open: func(context.Context) (*sql.DB, error) { return sqlite.Open(path) }}
-	if os.Getenv("OUTBOX_FULL") != "" {
+	if long.Full() {
 		match = "[^R]|Refuses|ResumesAfterLost"
 	}
 	for _, pair := range [][2]conformance.Target{{engine, file}, {file, engine}} {

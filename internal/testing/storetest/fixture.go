@@ -65,6 +65,14 @@ func (f *Fixture) Bind() {
 	}
 }
 
+// WithOddNames gives a fixture without tables a schema and a prefix that must be quoted, and returns it.
+func (f *Fixture) WithOddNames() *Fixture {
+	f.Helper()
+	f.Tables.Schema, f.Tables.Prefix = `Odd "x" `+Random(), "order"
+	f.Bind()
+	return f
+}
+
 // Begin starts a transaction that rolls back when the test ends.
 func (f *Fixture) Begin() *sql.Tx {
 	f.Helper()

@@ -44,7 +44,7 @@ func (s Tenants) Run(t *testing.T) {
 		s.site(t).testShop()
 	})
 	t.Run("Hundreds", func(t *testing.T) {
-		long.Nightly(t, "creates hundreds of outboxes")
+		long.NightlyOnce(t, "creates hundreds of outboxes")
 		s.site(t).testHundreds()
 	})
 }

@@ -1,0 +1,80 @@
+package enginetest
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/internal/harness/scenario"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+)
+
+// The whole conformance suite runs once on each engine. A variant, such as another version or
+// driver, repeats only the scenarios that it can affect. These lists name scenarios and areas.
+var (
+	// logic tests the decisions of the relay and the consumer, with statements that other scenarios also send.
+	logic = []string{
+		"Consumer", "Pace", "Pause", "Relay", "Soak",
+		"Expiry/ConsumerHonorsIt", "Expiry/RacesRetries", "Inbox/ForgetsNothingTooSoon", "Purge/OneRelayOfMany",
+	}
+	// statements holds the exceptions from logic: they depend on SQL, so every variant runs them.
+	statements = []string{
+		"Consumer/BacklogIsLimited", "Consumer/BatchDeadlockIsFree", "Consumer/EarlyCommitIsDead", "Consumer/EarlyRevisionWaits",
+		"Consumer/EffectsOnceInOrder", "Consumer/EnqueueCommitsWithEffect", "Consumer/SharedTxIsAtomic", "Pause/StopsOnlyItsScope",
+		"Relay/CorruptHeadersParkAlone", "Relay/Delayed", "Relay/DelayedTwinIsSetAside", "Relay/OrderPerKeyWithManyRelays",
+		"Relay/PoisonIsolated", "Relay/ReadOnlySessionsAreReplaced", "Relay/StaleOwnerChangesNothing",
+	}
+	// connections depends on how a driver and a session treat a broken connection.
+	connections = []string{
+		"Consumer/CutAtEveryStep", "Enqueue/CutAtEveryStep", "Inbox/CutAtEveryStep", "Lease/CutAtEveryStep", "Operator/CutAtEveryStep",
+		"Settle/CutAtEveryStep", "Relay/ConnectionLost", "Relay/HalfOpenConnection", "Relay/SilentConnection",
+	}
+	// servers depends on a server's query plans, locks and recovery.
+	servers = []string{
+		"Operator/LargeRepairsAreExact", "Pause/BacklogIsCheap", "Poll", "Purge/ProgressesUnderLoad",
+		"Relay/HoldIsCheap", "Relay/ServerCrash", "Relay/ServerRestart", "Soak",
+	}
+)
+
+// Conformance runs the whole conformance suite, or [OtherServer] on a further version: see [long.Variant].
+func Conformance(t *testing.T, target conformance.Target) {
+	t.Helper()
+	if long.Variant() {
+		OtherServer(t, target)
+		return
+	}
+	conformance.Run(t, target)
+}
+
+// OtherServer repeats the scenarios that a server's version or settings can affect.
+func OtherServer(t *testing.T, target conformance.Target) {
+	t.Helper()
+	repeat(t, target, servers)
+}
+
+// OtherSessions repeats the scenarios that a driver or a session's settings can affect.
+func OtherSessions(t *testing.T, target conformance.Target) {
+	t.Helper()
+	repeat(t, target, connections)
+}
+
+// OtherNames repeats the scenarios that the tables' names can affect.
+func OtherNames(t *testing.T, target conformance.Target) {
+	t.Helper()
+	repeat(t, target, nil)
+}
+
+// repeat runs the scenarios that depend on SQL, and those in also. A release runs all.
+func repeat(t *testing.T, target conformance.Target, also []string) {
+	t.Helper()
+	kept := slices.Concat(statements, also)
+	listed := slices.Concat(logic, statements, connections, servers)
+	scenario.Before(t, listed, func(t *testing.T) {
+		if !slices.ContainsFunc(kept, func(name string) bool { return strings.Contains(t.Name()+"/", "/"+name+"/") }) {
+			long.Release(t, "repeats a scenario that does not depend on this variant")
+		}
+	})
+	target.Short = true
+	conformance.Run(t, target)
+}
