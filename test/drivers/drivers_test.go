@@ -242,3 +242,9 @@ func TestReadsFailOnAStandby(t *testing.T) {
 	f.OK(err)
 	f.Says(found.Problems, "standby", "proxy")
 }
+
+// again returns a copy of m with a new id.
+func again(m dialect.Message) dialect.Message {
+	m.ID = storetest.Message("", "").ID
+	return m
+}

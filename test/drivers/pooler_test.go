@@ -1,3 +1,5 @@
+//go:build unix
+
 package drivers_test
 
 import (
@@ -71,12 +73,6 @@ func TestPooler(t *testing.T) {
 			})
 		}
 	})
-}
-
-// again returns a copy of m with a new id.
-func again(m dialect.Message) dialect.Message {
-	m.ID = storetest.Message("", "").ID
-	return m
 }
 
 // TestPoolerHint checks that the error names the remedy when a pooler mixes up prepared statements.
