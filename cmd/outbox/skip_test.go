@@ -57,6 +57,7 @@ func TestReread(t *testing.T) {
 	s.Says(cli.ExitOK, "reread --all --dry-run", "undecided: skip or reread")
 	s.Says(cli.ExitOK, "positions --json", `"undecided": true`)
 	s.Says(cli.ExitOK, "reread --all", "this offset")
+	s.Says(cli.ExitOK, "reread --topic moved --dry-run", "this offset")
 	s.Says(cli.ExitFailed, "reread --all", "no position waits for a decision")
 	s.Says(cli.ExitOK, "audit", "reread", "(from moved/2 at 4711)")
 }
