@@ -151,16 +151,16 @@ var cancelRaces = Scenario{
 	lanes:   2,
 	run: func(t *trial) {
 		t.raceCancels(t.cancelInGo)
-		t.finish()
 	},
 }
 
-// raceCancels cancels messages at about the time when relays take them up, and kills one of the relays.
+// raceCancels cancels messages at about the time when relays take them up, and kills one of the relays. It finishes the scenario.
 func (t *trial) raceCancels(how canceler) {
 	const producers, step = 4, 5 * time.Millisecond
 	each := t.size(200, 80)
 	relays := t.startMany(3)
 	var won, lost atomic.Int64
+	oneSided := func() bool { return won.Load() == 0 || lost.Load() == 0 }
 	var running sync.WaitGroup
 	t.onStop(running.Wait)
 	for i := range producers {
@@ -168,7 +168,10 @@ func (t *trial) raceCancels(how canceler) {
 		running.Go(func() {
 			// The cancel comes later after a win and sooner after a loss, so it finds the race on any machine.
 			lag := time.Duration(0)
-			for range each {
+			for n := 0; n < each || oneSided() && lag.Abs() < t.target.Patience/4; n++ {
+				if n >= each { // the machine is too slow for small steps
+					lag *= 2
+				}
 				inTime, err := t.raceCancel(how, dice, lag)
 				if err != nil {
 					t.error("schedule and cancel a message: %v", err)
@@ -190,6 +193,10 @@ func (t *trial) raceCancels(how canceler) {
 	relays[0].kill()
 	t.awaitCall("the cancels to end", running.Wait)
 	t.note("%d cancels came in time and %d too late", won.Load(), lost.Load())
+	t.finish()
+	if oneSided() {
+		t.inconclusive("no cancel raced a relay: %d came in time and %d too late", won.Load(), lost.Load())
+	}
 }
 
 var errUndone = errors.New("the business transaction failed")

@@ -138,6 +138,9 @@ var expiryRaces = Scenario{
 			tries[i] = t.broker.tried(failing[i].ID)
 		}
 		t.note("before the deadline, %d messages had %d tries, and %d calls stalled", len(failing), fails.seen(), slow.waiting())
+		if slices.Max(tries) < 2 {
+			t.omit("the machine was too slow for a retry before the deadline")
+		}
 		slow.open()
 		t.resume(paused)
 		t.finish()

@@ -20,8 +20,9 @@ var paceHolds = Scenario{
 		// Each period is so long that a stall does not hide a relay that is too fast.
 		const rate, each, n = 10, 40, 120
 		t.pace(paced, rate)
+		var booked bookings
 		// With one worker each, the relays share the lanes.
-		with := relayWith{around: withDestinations, config: func(c *relay.Config) { c.Workers, c.Batch = 1, 10 }}
+		with := relayWith{dialect: booked.of(t.target.Dialect), around: withDestinations, config: func(c *relay.Config) { c.Workers, c.Batch = 1, 10 }}
 		relays := []*process{t.startWith(with), t.startWith(with), t.startWith(with)}
 		t.awaitListed(relays...)
 		speed := &speedometer{t: t, rate: rate}
@@ -34,7 +35,13 @@ var paceHolds = Scenario{
 		w.commit()
 		t.await("the outage to begin", func() bool { return away.seen() > 0 })
 		t.note("at a pace of %d a second, the first %d messages took %v", rate, each, time.Since(began).Round(time.Millisecond))
-		t.crash(relays[0])
+		// Kill a relay that has booked, so that at least two must share the schedule.
+		busy := -1
+		t.await("a relay to report a try", func() bool {
+			busy = slices.IndexFunc(relays, func(p *process) bool { return len(eventsOf[relay.Attempted](p)) > 0 })
+			return busy >= 0
+		})
+		t.crash(relays[busy])
 		t.pass(time.Second) // unused time must not add up to a burst
 
 		began = time.Now()
@@ -42,6 +49,7 @@ var paceHolds = Scenario{
 		speed.count("an outage", began, 2)
 		back := t.broker.when(ofTopic(paced.Topic), speed.of(acceptIt))
 		t.await("the backlog to flow again", func() bool { return back.seen() >= each })
+		booked.check(t, each+away.seen()+back.seen())
 		t.broker.when(anyMessage, acceptIt)
 		t.pace(paced, outbox.NoLimit)
 		t.finish()

@@ -236,44 +236,24 @@ var deadlockIsRunAgain = Scenario{
 	run: func(t *trial) {
 		in := t.inbox(inbox.Config{Tries: 20})
 		rounds, runs := t.size(5, 2), atomic.Int64{}
+		possible := t.canDeadlock()
 		for round := range rounds {
-			// Each handler locks a row, waits for the other, then asks for the other's row. On a
-			// single-writer engine, the second never gets that far.
-			var both, arrived sync.WaitGroup
-			arrived.Add(2)
-			met := make(chan struct{})
-			go func() { arrived.Wait(); close(met) }()
-			rows := [2]string{fmt.Sprint("left-", round), fmt.Sprint("right-", round)}
-			for n := range 2 {
-				first := true
-				both.Go(func() {
-					handled, err := in.Handle(t.ctx, t.consumer, "consumer", fmt.Sprint("message-", round, n), func(ctx context.Context, tx *sql.Tx) error {
-						runs.Add(1)
-						if err := t.effect(ctx, tx); err != nil {
-							return err
-						}
-						if _, err := t.store().Record(ctx, tx, "row", rows[n]); err != nil {
-							return err
-						}
-						if first {
-							first = false
-							arrived.Done()
-							select {
-							case <-met:
-							case <-time.After(300 * time.Millisecond):
-							}
-						}
-						_, err := t.store().Record(ctx, tx, "row", rows[1-n])
+			d := t.deadlock(fmt.Sprint("round-", round), possible)
+			together(2, func(side int) {
+				handled, err := in.Handle(t.ctx, t.consumer, "consumer", fmt.Sprint("message-", round, side), func(ctx context.Context, tx *sql.Tx) error {
+					runs.Add(1)
+					if err := t.effect(ctx, tx); err != nil {
 						return err
-					})
-					if err != nil || !handled {
-						t.error("Handle of one of two deadlocked messages returned %v, %v; want true", handled, err)
 					}
+					return d.enter(ctx, tx, side)
 				})
-			}
-			both.Wait()
+				if err != nil || !handled {
+					t.error("Handle of one of two deadlocked messages returned %v, %v; want true", handled, err)
+				}
+			})
+			t.expect("effects of handlers that waited for each other", t.effects(), 2*(round+1))
+			d.confirm()
 		}
-		t.expect("effects of handlers that waited for each other", t.effects(), 2*rounds)
 		t.note("%d handlers were run %d times", 2*rounds, runs.Load())
 	},
 }

@@ -4,12 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"sync/atomic"
-	"time"
 
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -60,16 +59,22 @@ var batchDeadlockIsFree = Scenario{
 	Promise: "the messages of batches that deadlock spend no attempt, and take effect once and in order",
 	lanes:   1,
 	run: func(t *trial) {
-		if t.target.Dialect.Capabilities().SingleWriter {
-			t.note("the engine runs one batch at a time, so none can deadlock")
+		possible := t.canDeadlock()
+		// A consumer keeps two connections for its relay.
+		if size := pool.Use(t.store(), t.db).Size; possible && size < 4 {
+			t.omit("a pool of %d connections runs one batch at a time, so none can deadlock", size)
+			possible = false
 		}
+		d := t.deadlock("batch", possible)
 		in := t.second()
 		c := t.bareConsumer(in, consumer.Config{Concurrency: 8, Handlers: consumer.Settings{BatchSize: 4, Timeout: t.target.Timeout}})
 		var batches atomic.Int64
-		locked := [2]chan struct{}{make(chan struct{}), make(chan struct{})}
-		consumer.HandleBatch(c, numbered, func(ctx context.Context, tx *sql.Tx, _ []int64) error {
-			if err := t.crossLocks(ctx, tx, batches.Add(1)-1, locked); err != nil {
-				return err
+		consumer.HandleBatch(c, numbered, func(ctx context.Context, tx *sql.Tx, batch []int64) error {
+			if side := int(batches.Add(1)) - 1; side < 2 {
+				t.expect("messages in a batch that is to deadlock", len(batch), 4)
+				if err := d.enter(ctx, tx, side); err != nil {
+					return err
+				}
 			}
 			for _, m := range consumer.Messages(ctx) {
 				t.expect("the attempt of a message", m.Attempt, 1)
@@ -86,24 +91,6 @@ var batchDeadlockIsFree = Scenario{
 		t.background("a consumer", c.Run)
 		t.awaitWaiting(in, 0, 0, 0)
 		t.finishWithoutDuplicates()
+		d.confirm()
 	},
-}
-
-// crossLocks makes the transactions 0 and 1 deadlock. Each locks a row, waits for the other, and asks for the other's row.
-func (t *trial) crossLocks(ctx context.Context, tx *sql.Tx, n int64, locked [2]chan struct{}) error {
-	if n > 1 || t.target.Dialect.Capabilities().SingleWriter {
-		return nil
-	}
-	_, err := t.store().Record(ctx, tx, "row", fmt.Sprint(n))
-	close(locked[n])
-	if err != nil {
-		return err
-	}
-	select {
-	case <-locked[1-n]:
-	case <-time.After(3 * time.Second):
-		t.note("no second batch began, as with a small pool, so none has deadlocked")
-	}
-	_, err = t.store().Record(ctx, tx, "row", fmt.Sprint(1-n))
-	return err
 }

@@ -332,6 +332,9 @@ func (t *trial) interrupt(to *trial, cancel bool, attempt func(*trial, *moveAtte
 		between()
 	}
 	t.note("%d interruptions", len(a.Seen))
+	if len(a.Seen) == 0 {
+		t.omit("the seed chose no step to interrupt; a full run interrupts each")
+	}
 }
 
 func (t *trial) cutMover(to *trial, a *moveAttempt) point {

@@ -36,6 +36,9 @@ var orderPerKey = Scenario{
 			}
 		}
 		t.note("%d of %d relays published", busy, len(relays))
+		if busy < 2 {
+			t.omit("one relay published all messages, so the order across relays was not judged")
+		}
 	},
 }
 

@@ -24,6 +24,5 @@ var routineCancels = Scenario{
 		}
 		t.cancelsWithCaller(how)
 		t.raceCancels(how)
-		t.finish()
 	},
 }

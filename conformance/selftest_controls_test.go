@@ -26,6 +26,8 @@ const (
 	forgetsBookings
 	// booksAlone gives each relay its own bookings, and so the whole rate.
 	booksAlone
+	// booksAloneSlowly is booksAlone on a server so slow that the relays together stay below the rate.
+	booksAloneSlowly
 	// alwaysInTime reports that each cancel came in time.
 	alwaysInTime
 	// clockLags gives relays a time that is a minute old.
@@ -103,6 +105,9 @@ func (s *controls) Swap(ctx context.Context, db dialect.DB, old int64, e dialect
 	switch {
 	case s.bug == forgetsBookings && e.Kind == "pace":
 		return true, nil
+	case s.bug == booksAloneSlowly && e.Kind == "pace":
+		time.Sleep(300 * time.Millisecond)
+		fallthrough
 	case s.bug == booksAlone && e.Kind == "pace":
 		s.booked.Store(&e)
 		return true, nil

@@ -19,7 +19,6 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/internal/harness/race"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/sqlite"
 )
@@ -34,8 +33,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestBrokenStoresAreFound runs the suite against stores that break a promise on purpose. Exactly the
-// scenarios of that promise must fail. The race detector is slow, so under it only those scenarios run.
+// TestBrokenStoresAreFound runs the suite against stores that break a promise on purpose. The scenarios of that
+// promise must fail there, and not on a sound store. With OUTBOX_FULL=1, all others must pass on each store.
 func TestBrokenStoresAreFound(t *testing.T) {
 	long.Nightly(t, "runs the suite on each broken store")
 	conformance.Small()
@@ -57,7 +56,7 @@ func TestBrokenStoresAreFound(t *testing.T) {
 					}
 				}
 			}
-			if race.Enabled {
+			if len(b.fails) > 0 && !long.Full() {
 				return
 			}
 			for _, r := range results(t, name, b, b.spared(), 0) {
@@ -115,11 +114,24 @@ func (b breach) spared() (names []string) {
 	}
 	out := regexp.MustCompile("^(" + left + ")$")
 	for _, s := range conformance.Scenarios() {
+		if !long.Full() && !detects(s.Name) {
+			continue
+		}
 		if strings.HasPrefix(s.Name, b.area) && !out.MatchString(s.Name) && !slices.Contains(b.fails, s.Name) {
 			names = append(names, s.Name)
 		}
 	}
 	return names
+}
+
+// detects reports whether a scenario must fail on some broken store.
+func detects(scenario string) bool {
+	for _, b := range breaches {
+		if slices.Contains(b.fails, scenario) {
+			return true
+		}
+	}
+	return false
 }
 
 // breach is a deliberate bug in a store.
@@ -336,6 +348,10 @@ var breaches = map[string]breach{
 	},
 	"books alone": {
 		control: booksAlone, area: "Pace/HoldsOverAllRelays",
+		fails: []string{"Pace/HoldsOverAllRelays"},
+	},
+	"books alone slowly": {
+		control: booksAloneSlowly, area: "Pace/HoldsOverAllRelays",
 		fails: []string{"Pace/HoldsOverAllRelays"},
 	},
 	"always in time": {
