@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"regexp"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,12 +15,25 @@ import (
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/postgres/tail"
 )
 
-// TestConformance runs the relay scenarios with a tail as each relay's only waker.
+// affected lists the scenarios that a tail can affect.
+var affected = []string{
+	// It decides when a relay looks for work.
+	"Enqueue/CommitIsFound", "Enqueue/LateCommitIsDelivered", "Relay/BackToWorkAtOnce", "Relay/PublishedOnceWithoutFaults",
+	"Relay/Delayed", "Relay/RequeueKeepsOrder", "Relay/ReplaySameID", "Relay/OutageConsumesNoAttempts",
+	// It uses the relay's pool, network and server.
+	"Relay/NoTransactionWhilePublishing", "Relay/GracefulStop", "Relay/ConnectionLost", "Relay/SilentConnection",
+	"Relay/HalfOpenConnection", "Relay/ServerRestart", "Relay/ServerCrash",
+	// Its publication must allow every change to the tables.
+	"Soak/EverythingAtOnce",
+}
+
+// TestConformance runs scenarios with a tail as each relay's only waker. OUTBOX_FULL=1 adds all other relay scenarios.
 func TestConformance(t *testing.T) {
 	servers := containers.Servers(t, "postgres")
 	server := servers[len(servers)-1] // prefer one that can be restarted
@@ -54,16 +68,25 @@ func TestConformance(t *testing.T) {
 		}
 		beside.Run(ctx)
 	}
-	report, err := conformance.Check(t.Context(), target, conformance.Options{
-		Match: regexp.MustCompile("^(Relay/|Soak/|Enqueue/(CommitIsFound|LateCommitIsDelivered)$|Operator/InvariantHoldsUnderRaces$)"),
-		OnResult: func(r conformance.Result) {
-			if r.Status == conformance.Failed {
-				t.Errorf("a scenario failed: %v", r)
-			}
-		},
-	})
+	pattern := strings.Join(affected, "|")
+	if long.Full() {
+		pattern += "|Relay/.*|Operator/InvariantHoldsUnderRaces"
+	}
+	report, err := conformance.Check(t.Context(), target, conformance.Options{Match: regexp.MustCompile("^(" + pattern + ")$")})
 	if err != nil {
 		t.Error(err)
+	}
+	if len(report.Results) < len(affected) {
+		t.Errorf("only %d of the scenarios %q ran", len(report.Results), affected)
+	}
+	for _, r := range report.Results {
+		switch r.Status {
+		case conformance.Passed:
+		case conformance.Skipped:
+			t.Logf("%s is skipped: %s", r.Name, r.Reason)
+		default:
+			t.Errorf("%s is %s with OUTBOX_SEED=%d\n%v", r.Name, r.Status, report.Seed, r)
+		}
 	}
 	t.Logf("%d scenarios, %d streams, %d wake-ups", len(report.Results), streams.Load(), wakes.Load())
 	if streams.Load() == 0 || wakes.Load() <= 2*streams.Load() {
