@@ -3,8 +3,8 @@ package integration_test
 import (
 	"context"
 	"database/sql"
-	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,19 +23,21 @@ func target(t *testing.T, engine string) conformance.Target {
 	}}
 }
 
-// TestPairs moves an outbox between every ordered pair of engines, and kills the move a few times. The fence,
-// forwarding and routine scenarios use each engine once as source and once as target. One pair runs every scenario.
-// With OUTBOX_FULL=1, all pairs run all scenarios, and every step is interrupted.
+// onRing lists the scenarios that use each engine once as source and once as target.
+var onRing = []string{"ResumesAfterKills", "FencesBothSides", "ForwardsInOrder", "CarriesRoutines"}
+
+// TestPairs moves an outbox from each engine to the next. The first pair runs every scenario.
+// With OUTBOX_FULL=1, all ordered pairs run all scenarios, and every step is interrupted.
 func TestPairs(t *testing.T) {
 	long.Nightly(t, "moves between pairs of engines")
-	full := os.Getenv("OUTBOX_FULL") != ""
+	full := long.Full()
 	for i, from := range engines {
 		for distance := 1; distance < len(engines); distance++ {
 			to := engines[(i+distance)%len(engines)]
 			for _, s := range conformance.Scenarios() {
 				name, ok := strings.CutPrefix(s.Name, "Move/")
-				onRing := i == 0 || name == "FencesBothSides" || name == "ForwardsInOrder" || name == "CarriesRoutines"
-				if chosen := full || name == "ResumesAfterKills" || distance == 1 && onRing; !ok || !chosen {
+				chosen := full || distance == 1 && (i == 0 || slices.Contains(onRing, name))
+				if !ok || !chosen {
 					continue
 				}
 				t.Run(from+"-"+to+"/"+name, func(t *testing.T) {

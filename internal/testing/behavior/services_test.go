@@ -5,6 +5,9 @@ package behavior
 import (
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/releases"
 )
 
 // services lists the services in the order in which they run, with the roles that docs/security.md gives them.
@@ -18,8 +21,8 @@ var services = []struct{ name, roles string }{
 	{"sloppy", "producer relay consumer"},
 }
 
-// testServices compares services that own their tables, with each further library. It then compares services
-// on database/sql, and an operator, who have the tables and the grants of a release.
+// testServices compares services that own their tables, with each further library. It then installs a release's
+// tables and grants, and compares an operator's commands and the services on database/sql.
 func (e engine) testServices(t *testing.T, server string, versions []version) {
 	for _, library := range e.libraries {
 		t.Run(library, func(t *testing.T) {
@@ -37,6 +40,9 @@ func (e engine) testServices(t *testing.T, server string, versions []version) {
 	}
 	for i, release := range versions[:len(versions)-1] {
 		t.Run("grants of "+release.name, func(t *testing.T) {
+			if release.name != releases.Last().Version {
+				long.Nightly(t, "repeats the services under an older release's grants")
+			}
 			t.Parallel()
 			compare(t, versions[i:], func(v version) facts {
 				s := e.site(t, server)

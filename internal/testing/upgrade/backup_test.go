@@ -23,6 +23,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/move"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
@@ -37,8 +38,11 @@ func TestBackup(t *testing.T) {
 		original.must(original.Migrate(t.Context()))
 		original.fill()
 		restore := func(name string, check func(restored *site)) {
-			for _, tool := range tools[e.ddl] {
+			for i, tool := range tools[e.ddl] {
 				t.Run(name+"/"+tool.name, func(t *testing.T) {
+					if i > 0 && name != "full" {
+						long.Nightly(t, "repeats a restore with another tool")
+					}
 					restored := e.site(t, server)
 					tool.copy(t, original.dsn, restored.dsn)
 					restored.hasRows(original.rows())
@@ -113,7 +117,7 @@ func TestBackupOfSchema4(t *testing.T) {
 		restored.hasRows(original.rows())
 		restored.must(restored.Migrate(t.Context()))
 		original.must(original.Migrate(t.Context()))
-		e.compare(t, restored.DB(), original.DB())
+		e.hasSchema(t, restored.DB(), e.cataloged(t, original.DB()))
 		restored.works(3)
 		callRoutines(t, restored.Outbox)
 	})

@@ -24,10 +24,12 @@ func (l *load) control(o *outbox.Outbox) int64 {
 	operator, err := o.As("operator", "")
 	must(l.t, err)
 	must(l.t, errors.Join(operator.Pause(ctx, outbox.Scope{Topic: "paused"}, 0), operator.Pace(ctx, outbox.Scope{Topic: "paced"}, 1.0/3600)))
+	l.resting.Store(true) // after a migration, this takes up to 30 seconds
 	l.until("the current relay to obey", func() bool {
 		ob, err := o.Obedience(ctx)
 		return err == nil && len(ob.Pending)+len(ob.Unaware) == 0
 	})
+	l.resting.Store(false)
 
 	nth := func(key string, n int) outbox.Message {
 		return outbox.Message{Topic: key, Type: "y", Key: key, Payload: fmt.Appendf(nil, `{"Key":%q,"N":%d}`, key, n)}

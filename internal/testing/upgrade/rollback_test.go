@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/await"
@@ -70,7 +72,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 	released.run(t, "", "migrate", "--lanes", fmt.Sprint(e.lanes()))
 	frozen, _ := e.database(t, server)
 	e.apply(t, frozen, e.frozen(t, schema))
-	e.compare(t, db, frozen)
+	e.hasSchema(t, db, e.cataloged(t, frozen))
 
 	current, err := outbox.New(db, e.dialect, outbox.Config{Lanes: e.lanes()})
 	must(t, err)
@@ -92,10 +94,13 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 
 	// A release with the newest schema meets only today's Migrate.
 	steps := e.steps(t)
+	roster, _ := dialect.As[dialect.Roster](current.Store())
 	for _, step := range steps[min(schema, len(steps)-1):] {
 		switch {
 		case step.Version < sqlstore.Identified:
 			e.apply(t, db, step.SQL)
+			// The first release sends no heartbeats, and a relay that finds no other in the new list gives no lane up.
+			must(t, roster.Announce(t.Context(), db, "first release", time.Hour))
 		case step.Version < len(steps):
 			continue // Migrate applies it with the last one: run by hand, step 5 can fail a program that starts on MySQL
 		default:
@@ -118,6 +123,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 	}
 
 	stopRelay()
+	must(t, roster.Withdraw(t.Context(), db, "first release"))
 	controlled := l.control(current)
 	stopRelay = released.relay(t, endpoint.URL)
 	stopCurrent()
@@ -159,7 +165,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 	}
 	l.until("every message", func() bool { return l.waiting() == 0 })
 	stopRelay()
-	e.compare(t, db, e.fresh(t, server))
+	e.hasSchema(t, db, e.newSchema(t, server))
 	t.Logf("the released relay delivered %d messages, the current one %d", l.released.delivered.Load(), l.current.delivered.Load())
 }
 
@@ -182,6 +188,8 @@ type load struct {
 	released, current work
 	// mended makes the consumer accept the messages of the key "stuck".
 	mended atomic.Bool
+	// resting keeps the producers from starting a round.
+	resting atomic.Bool
 	// starting is held while a released producer runs.
 	starting sync.Mutex
 
@@ -237,22 +245,40 @@ func (l *load) Publish(_ context.Context, messages []relay.Message) []error {
 	return errs
 }
 
-// produce enqueues rounds of one message for each of its keys, until stop.
+// keys is the number of each producer's keys.
+const keys = 16
+
+// rounds returns how many of a producer's rounds are delivered whole.
+func (l *load) rounds(name string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	least := math.MaxInt
+	for i := range keys {
+		least = min(least, l.next[fmt.Sprint(name, i)])
+	}
+	return least
+}
+
+// produce enqueues rounds of one message for each of its keys, until stop. While it is three rounds
+// ahead of the relays, it enqueues only one a second.
 func (l *load) produce(name string, by *work, enqueue func([]outbox.Message)) (stop func()) {
 	var stopped atomic.Bool
 	var running sync.WaitGroup
 	running.Go(func() {
+		var last time.Time
 		for n := 0; !stopped.Load() && !l.t.Failed(); time.Sleep(20 * time.Millisecond) {
-			if l.waiting() > 1000 {
+			ahead := n >= l.rounds(name)+3
+			if l.resting.Load() || ahead && time.Since(last) < time.Second {
 				continue
 			}
-			round := make([]outbox.Message, 32)
+			round := make([]outbox.Message, keys)
 			for i := range round {
 				key := fmt.Sprint(name, i)
 				round[i] = outbox.Message{Topic: "t", Type: "y", Key: key, Payload: fmt.Appendf(nil, `{"Key":%q,"N":%d}`, key, n)}
 			}
 			enqueue(round)
 			by.enqueued.Add(int64(len(round)))
+			last = time.Now()
 			n++
 		}
 	})
@@ -320,7 +346,7 @@ func (l *load) progress(programs ...*work) {
 	l.t.Helper()
 	enqueued, delivered := make(map[*work]int64), make(map[*work]int64)
 	for _, w := range programs {
-		enqueued[w], delivered[w] = w.enqueued.Load()+50, w.delivered.Load()+50
+		enqueued[w], delivered[w] = w.enqueued.Load()+keys, w.delivered.Load()+keys
 	}
 	l.until("progress", func() bool {
 		waits := slices.ContainsFunc(programs, func(w *work) bool { return w.delivered.Load() <= delivered[w] })

@@ -23,6 +23,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/releases"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -139,10 +140,10 @@ func (e engine) cataloged(t *testing.T, db *sql.DB) (all []string) {
 	return all
 }
 
-// compare checks that two databases have the same schema.
-func (e engine) compare(t *testing.T, db, model *sql.DB) {
+// hasSchema checks that a database has exactly these objects.
+func (e engine) hasSchema(t *testing.T, db *sql.DB, want []string) {
 	t.Helper()
-	if got, want := e.cataloged(t, db), e.cataloged(t, model); !slices.Equal(got, want) || len(want) < 10 {
+	if got := e.cataloged(t, db); !slices.Equal(got, want) || len(want) < 10 {
 		t.Errorf("the schema is\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
@@ -164,11 +165,12 @@ func (e engine) apply(t *testing.T, db *sql.DB, ddl string) {
 	}
 }
 
-// onEach runs test on every server of every engine.
+// onEach runs test on every server of every engine. The engines run in parallel.
 func onEach(t *testing.T, test func(t *testing.T, e engine, dsn string)) {
 	t.Helper()
 	for _, e := range engines {
 		t.Run(e.name, func(t *testing.T) {
+			t.Parallel()
 			if e.drop == "" {
 				test(t, e, "")
 				return
@@ -221,8 +223,14 @@ func TestFixtures(t *testing.T) {
 // a new schema.
 func TestUpgradeUnderLoad(t *testing.T) {
 	onEach(t, func(t *testing.T, e engine, dsn string) {
-		for version := 1; version < len(e.steps(t)); version++ {
-			t.Run(fmt.Sprint("from ", version), func(t *testing.T) { e.upgrade(t, dsn, version) })
+		newest := len(e.steps(t))
+		for version := 1; version < newest; version++ {
+			t.Run(fmt.Sprint("from ", version), func(t *testing.T) {
+				if 1 < version && version < newest-1 {
+					long.Nightly(t, "repeats steps of the upgrade from version 1")
+				}
+				e.upgrade(t, dsn, version)
+			})
 		}
 	})
 }
@@ -262,9 +270,8 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 	var writing sync.WaitGroup
 	for i := range producers {
 		writing.Go(func() {
-			for !ended.Load() {
+			for ; !ended.Load(); time.Sleep(5 * time.Millisecond) { // leave the processor to the migration
 				if enqueued.Load()-settled.Load() > 100 { // let the relay catch up
-					time.Sleep(time.Millisecond)
 					continue
 				}
 				err := running.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
@@ -323,20 +330,28 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 	if s, err := newest.Stats(t.Context()); err != nil || s.Ready+s.Retry+s.Held+s.Dead != 0 {
 		t.Errorf("Stats returned %+v, %v, want no waiting message", s, err)
 	}
-	e.compare(t, db, e.fresh(t, dsn))
+	e.hasSchema(t, db, e.newSchema(t, dsn))
 	callRoutines(t, newest)
 }
 
-// fresh returns a new database with the newest schema.
-func (e engine) fresh(t *testing.T, dsn string) *sql.DB {
+// newSchemas holds the results of newSchema by the server's DSN.
+var newSchemas sync.Map
+
+// newSchema lists the objects that Migrate creates in an empty database.
+func (e engine) newSchema(t *testing.T, dsn string) []string {
 	t.Helper()
+	if objects, ok := newSchemas.Load(dsn); ok {
+		return objects.([]string)
+	}
 	fresh, _ := e.database(t, dsn)
 	made, err := outbox.New(fresh, e.dialect, outbox.Config{Lanes: e.lanes()})
 	must(t, err)
 	if _, err := made.Migrate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	return fresh
+	objects := e.cataloged(t, fresh)
+	newSchemas.Store(dsn, objects)
+	return objects
 }
 
 func must(t *testing.T, err error) {
