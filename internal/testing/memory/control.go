@@ -61,12 +61,23 @@ func (r *Row) Shelf() int {
 	return dialect.ShelfOf(r.Due)
 }
 
+// A span is the times of some shelves. Testing a row against it is much cheaper than [Row.Shelf].
+type span struct{ start, end time.Time }
+
+func spanOf(shelf int) span { return span{dialect.ShelfStart(shelf), dialect.ShelfStart(shelf + 1)} }
+
+func (s *span) has(r *Row) bool {
+	return r.State == dialect.Retry && r.Due.Before(s.end) && !r.Due.Before(s.start)
+}
+
 func (m controlled) Shelves(ctx context.Context, _ dialect.DB, owner string, from int) (list []dialect.LaneShelf, err error) {
 	err = m.run(ctx, "shelves", -1, func() error {
 		first := slices.Repeat([]int{dialect.MaxShelves}, len(m.Lanes))
+		earlier := slices.Repeat([]span{{dialect.ShelfStart(from), dialect.ShelfStart(dialect.MaxShelves)}}, len(m.Lanes))
 		for i := range m.ParkedRows {
-			if r := &m.ParkedRows[i]; r.Shelf() >= from {
-				first[r.Lane] = min(first[r.Lane], r.Shelf())
+			if r := &m.ParkedRows[i]; earlier[r.Lane].has(r) {
+				first[r.Lane] = r.Shelf()
+				earlier[r.Lane].end = dialect.ShelfStart(r.Shelf())
 			}
 		}
 		for lane, l := range m.Lanes {
@@ -82,14 +93,14 @@ func (m controlled) Shelves(ctx context.Context, _ dialect.DB, owner string, fro
 func (m controlled) Unshelve(ctx context.Context, _ dialect.DB, lease dialect.Lease, shelf, limit int) (moved int, ok bool, err error) {
 	ok, err = m.fenced(ctx, "unshelve", lease, func(*Lane) error {
 		var rows []*Row
+		times := spanOf(shelf)
 		for i := range m.ParkedRows {
-			if r := &m.ParkedRows[i]; r.Lane == lease.Lane && r.Shelf() == shelf {
-				rows = append(rows, r)
+			if r := &m.ParkedRows[i]; r.Lane == lease.Lane && times.has(r) {
+				rows = keepEarliest(rows, r, limit)
 			}
 		}
-		slices.SortStableFunc(rows, func(a, b *Row) int { return a.Due.Compare(b.Due) })
-		moved = min(limit, len(rows))
-		for _, r := range rows[:moved] {
+		moved = len(rows)
+		for _, r := range rows {
 			r.Due = m.Now()
 		}
 		return nil

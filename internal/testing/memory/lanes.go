@@ -31,7 +31,9 @@ func (m *Store) work(floors dialect.Floors) (lanes []dialect.Candidate) {
 	}
 	for i := range m.ParkedRows {
 		r := &m.ParkedRows[i]
-		due[r.Lane] = due[r.Lane] || r.due(dialect.Retry, now) || r.due(dialect.Scheduled, now)
+		if !due[r.Lane] && (r.State == dialect.Retry || r.State == dialect.Scheduled) {
+			due[r.Lane] = !r.Due.After(now)
+		}
 	}
 	for lane := range m.Lanes {
 		if ready[lane] || due[lane] {
@@ -40,8 +42,6 @@ func (m *Store) work(floors dialect.Floors) (lanes []dialect.Candidate) {
 	}
 	return lanes
 }
-
-func (r *Row) due(state string, now time.Time) bool { return r.State == state && !r.Due.After(now) }
 
 // Poll implements [dialect.Lanes].
 func (m *Store) Poll(ctx context.Context, db dialect.DB, owner string, limit int) ([]dialect.Candidate, error) {

@@ -10,33 +10,22 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// extract removes the rows that take accepts.
-func extract(rows *[]Row, take func(*Row) bool) {
-	n := 0
-	for i := range *rows {
-		if !take(&(*rows)[i]) {
-			if n != i {
-				(*rows)[n] = (*rows)[i]
-			}
-			n++
-		}
-	}
-	*rows = (*rows)[:n]
-}
-
 // Surface implements [dialect.Turn].
 func (m *Store) Surface(ctx context.Context, _ dialect.DB, lease dialect.Lease, limit int) (moved int, ok bool, err error) {
 	ok, err = m.fenced(ctx, "surface", lease, func(*Lane) error {
 		now := m.Now()
-		extract(&m.ParkedRows, func(r *Row) bool {
-			if r.Lane != lease.Lane || !r.due(dialect.Scheduled, now) || moved == limit {
-				return false
+		var taken []int
+		for i := range m.ParkedRows {
+			r := &m.ParkedRows[i]
+			if r.State != dialect.Scheduled || r.Lane != lease.Lane || r.Due.After(now) || moved == limit {
+				continue
 			}
 			m.Seq, moved = m.Seq+1, moved+1
 			r.Seq, r.Pos, r.readyAt = m.Seq, 0, now
 			m.ReadyRows = append(m.ReadyRows, *r)
-			return true
-		})
+			taken = append(taken, i)
+		}
+		m.ParkedRows = without(m.ParkedRows, taken)
 		return nil
 	})
 	return moved, ok, err
@@ -61,22 +50,38 @@ func (m *Store) excepted(r *Row, limit *dialect.Limit) bool {
 	return !m.Lax && (r.KeyHash.Valid && slices.Contains(limit.Except, r.KeyHash.V) || r.Pos != 0 && paused)
 }
 
-// keys returns a lane's blocked keys, and its held rows in seq order.
-func (m *Store) keys(lane int) (blocked map[int64]bool, held map[int64][]*Row) {
-	blocked, held = make(map[int64]bool), make(map[int64][]*Row)
+// markBlocked sets Blocked on the rows whose key has a blocking row.
+func (m *Store) markBlocked(lane int, rows []dialect.Row) {
+	if len(rows) == 0 || len(m.ParkedRows) == 0 {
+		return
+	}
+	byKey := make(map[int64][]*dialect.Row)
+	for i := range rows {
+		if r := &rows[i]; r.KeyHash.Valid {
+			byKey[r.KeyHash.V] = append(byKey[r.KeyHash.V], r)
+		}
+	}
 	for i := range m.ParkedRows {
-		switch r := &m.ParkedRows[i]; {
-		case r.Lane != lane:
-		case r.Blocking:
-			blocked[r.KeyHash.V] = true
-		case r.State == dialect.Held:
+		if head := &m.ParkedRows[i]; head.Blocking && head.Lane == lane {
+			for _, r := range byKey[head.KeyHash.V] {
+				r.Blocked = true
+			}
+		}
+	}
+}
+
+// held returns a lane's held rows by key, in seq order.
+func (m *Store) held(lane int) map[int64][]*Row {
+	held := make(map[int64][]*Row)
+	for i := range m.ParkedRows {
+		if r := &m.ParkedRows[i]; r.State == dialect.Held && r.Lane == lane {
 			held[r.KeyHash.V] = append(held[r.KeyHash.V], r)
 		}
 	}
 	for _, rows := range held {
 		slices.SortFunc(rows, func(a, b *Row) int { return cmp.Compare(a.Seq, b.Seq) })
 	}
-	return blocked, held
+	return held
 }
 
 // Due implements [dialect.Turn].
@@ -84,19 +89,22 @@ func (m *Store) Due(ctx context.Context, _ dialect.DB, lane int, limit dialect.L
 	b := batch{Limit: limit}
 	err := m.run(ctx, "due", lane, func() error {
 		var heads []*Row
+		shelf := spanOf(limit.Shelf.V)
 		now := m.Now()
 		for i := range m.ParkedRows {
 			r := &m.ParkedRows[i]
-			due := r.due(dialect.Retry, now) || limit.Shelf.Valid && r.Shelf() == limit.Shelf.V
-			if r.Lane == lane && due && !m.excepted(r, &limit) {
-				heads = append(heads, r)
+			if r.State != dialect.Retry || r.Lane != lane {
+				continue
+			}
+			due := !r.Due.After(now) || limit.Shelf.Valid && shelf.has(r)
+			if due && !m.excepted(r, &limit) {
+				heads = keepEarliest(heads, r, limit.Rows)
 			}
 		}
 		if len(heads) == 0 {
 			return nil
 		}
-		slices.SortStableFunc(heads, func(a, b *Row) int { return a.Due.Compare(b.Due) })
-		_, held := m.keys(lane)
+		held := m.held(lane)
 		each := max(limit.Depth, (limit.Rows-len(heads))/len(heads)) // held rows share the part of the limit that the heads leave
 		for _, head := range heads {
 			run := []*Row{head}
@@ -142,12 +150,8 @@ func (m *Store) read(lane int, after int64, limit dialect.Limit, skip func(*Row)
 			b.add(r, now.Sub(r.readyAt))
 		}
 	}
-	if m.RowsRead += len(b.rows); len(b.rows) > 0 {
-		blocked, _ := m.keys(lane)
-		for i := range b.rows {
-			b.rows[i].Blocked = b.rows[i].KeyHash.Valid && blocked[b.rows[i].KeyHash.V]
-		}
-	}
+	m.RowsRead += len(b.rows)
+	m.markBlocked(lane, b.rows)
 	return b.rows, nil
 }
 
@@ -204,41 +208,44 @@ func (m *Store) settle(lane int, ttl time.Duration, s *dialect.Settlement) {
 		}
 		return named, true
 	}
-	extract(&m.ReadyRows, func(r *Row) bool {
-		if r.Lane != lane {
-			return false
-		}
+	var keys []int64 // those whose parked rows change
+	extract(&m.ReadyRows, lane, placesOf(s.Failed, s.Published, s.Expired, s.Hold), func(r *Row) bool {
 		named, stays := change(r, s.Published, s.Expired, s.Failed)
 		if named && stays {
 			m.park(r)
+			keys = append(keys, r.KeyHash.V)
 		}
 		return named
 	})
-	if len(s.PublishedParked)+len(s.FailedParked)+len(s.Failed)+len(s.Hold)+len(s.ExpiredParked) == 0 {
-		return
-	}
-	extract(&m.ParkedRows, func(r *Row) bool {
-		if r.Lane != lane {
-			return false
-		}
+	extract(&m.ParkedRows, lane, placesOf(s.FailedParked, s.PublishedParked, s.ExpiredParked), func(r *Row) bool {
+		keys = append(keys, r.KeyHash.V)
 		_, stays := change(r, s.PublishedParked, s.ExpiredParked, s.FailedParked)
 		return !stays
 	})
-	m.promote(lane)
+	if len(keys) > 0 {
+		m.promote(lane, keys)
+	}
 }
 
-// promote makes the first row of each key its head.
-func (m *Store) promote(lane int) {
+// promote makes the first row of each of the keys its head.
+func (m *Store) promote(lane int, keys []int64) {
 	first := make(map[int64]int64)
-	waits := func(r *Row) bool { return r.Lane == lane && (r.Blocking || r.State == dialect.Held) }
+	for _, key := range keys {
+		first[key] = math.MaxInt64
+	}
+	var waiting []*Row
 	for i := range m.ParkedRows {
-		if r := &m.ParkedRows[i]; waits(r) {
-			first[r.KeyHash.V] = min(r.Seq, cmp.Or(first[r.KeyHash.V], math.MaxInt64))
+		r := &m.ParkedRows[i]
+		if r.Lane != lane || !r.Blocking && r.State != dialect.Held {
+			continue
+		}
+		if seq, ok := first[r.KeyHash.V]; ok {
+			first[r.KeyHash.V] = min(seq, r.Seq)
+			waiting = append(waiting, r)
 		}
 	}
-	for i := range m.ParkedRows {
-		switch r := &m.ParkedRows[i]; {
-		case !waits(r):
+	for _, r := range waiting {
+		switch {
 		case r.State == dialect.Held && r.Seq == first[r.KeyHash.V]:
 			r.State, r.Blocking, r.Due = dialect.Retry, true, m.Now()
 		case r.State == dialect.Retry && r.Seq > first[r.KeyHash.V]:
