@@ -87,6 +87,7 @@ func TestPlansReadNoTable(t *testing.T) {
 				f.Exec(`INSERT INTO {inbox} (consumer, message_id) SELECT 'c', hex(id) FROM {ready}`)
 				f.Exec(`ANALYZE`)
 				f.DB.SetMaxIdleConns(0) // new connections load the statistics
+				f.DB.SetMaxIdleConns(1)
 			}
 			var text strings.Builder
 			for _, s := range plans(f.Store) {

@@ -46,7 +46,7 @@ func (s *surface) brokenBy(now *surface) (broken []string) {
 		is, ok := now.promises[name]
 		if !ok {
 			broken = append(broken, fmt.Sprintf("%s is gone, want %s", name, was))
-		} else if resolve(is) != resolve(was) {
+		} else if is != was && resolve(is) != resolve(was) {
 			broken = append(broken, fmt.Sprintf("%s is %s, want %s", name, is, was))
 		}
 	}

@@ -19,10 +19,10 @@ import (
 	"testing"
 )
 
-// released returns the files of a commit.
+// released returns the Go files of a commit, without its tests.
 func released(t *testing.T, commit string) fs.FS {
 	t.Helper()
-	archive, err := exec.CommandContext(t.Context(), "git", "-C", root, "archive", "--format=zip", "-0", commit).Output()
+	archive, err := exec.CommandContext(t.Context(), "git", "-C", root, "archive", "--format=zip", "-0", commit, "*.go", ":!*_test.go").Output()
 	if err != nil {
 		end := t.Skipf
 		if strings.Contains(os.Getenv("OUTBOX_REQUIRE"), "history") {
@@ -74,7 +74,10 @@ func (tr *tree) Import(name string) (*types.Package, error) {
 	names, _ := fs.Glob(tr.files, path.Join(".", dir, "*.go")) // the pattern is valid
 	var files []*ast.File
 	for _, name := range names {
-		if ok, _ := platform.MatchFile(path.Split(name)); !ok || strings.HasSuffix(name, "_test.go") {
+		if strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		if ok, _ := platform.MatchFile(path.Split(name)); !ok {
 			continue
 		}
 		text, err := fs.ReadFile(tr.files, name)
@@ -95,6 +98,9 @@ func (tr *tree) Import(name string) (*types.Package, error) {
 }
 
 func dropParameterNames(n ast.Node) bool {
+	if _, isBody := n.(*ast.BlockStmt); isBody {
+		return false
+	}
 	if f, ok := n.(*ast.FuncType); ok {
 		for _, list := range []*ast.FieldList{f.Params, f.Results} {
 			if list == nil {

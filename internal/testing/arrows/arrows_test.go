@@ -4,6 +4,7 @@ package arrows
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -227,15 +229,27 @@ func modules(p pkg, byPath map[string]pkg) []string {
 	return slices.Compact(paths)
 }
 
-// list runs go list for all packages of the module and their dependencies. It fixes the platform, so
+// packages lists the module's packages and their dependencies once for all tests.
+var packages = sync.OnceValues(func() ([]byte, error) { return goList() })
+
+// goList runs go list for all packages of the module and their dependencies. It fixes the platform, so
 // that the result is the same on every machine.
-func list(t *testing.T, flags ...string) []pkg {
-	t.Helper()
+func goList(flags ...string) ([]byte, error) {
 	args := append([]string{"list", "-deps", "-json=ImportPath,Imports,Deps,GoFiles,Standard,Module"}, flags...)
-	cmd := exec.CommandContext(t.Context(), "go", append(args, module+"/...")...)
+	cmd := exec.CommandContext(context.Background(), "go", append(args, module+"/...")...)
 	cmd.Env = append(os.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0", "GOFLAGS=")
 	cmd.Stderr = os.Stderr
-	out, err := cmd.Output()
+	return cmd.Output()
+}
+
+// list returns the packages that goList reports.
+func list(t *testing.T, flags ...string) []pkg {
+	t.Helper()
+	run := packages
+	if len(flags) > 0 {
+		run = func() ([]byte, error) { return goList(flags...) }
+	}
+	out, err := run()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}

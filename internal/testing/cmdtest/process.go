@@ -176,10 +176,14 @@ func Build(dir string) error {
 	if err != nil {
 		return fmt.Errorf("find the module: %w", err)
 	}
-	if Executable = filepath.Join(dir, "outbox"); runtime.GOOS == "windows" {
+	Executable = filepath.Join(dir, "outbox")
+	// Unlike go build, go run caches the linked program, so all test packages share one link.
+	args := []string{"run", "-buildvcs=false", "-exec=cp", "./cmd/outbox", Executable}
+	if runtime.GOOS == "windows" { // it has no cp
 		Executable += ".exe"
+		args = []string{"build", "-buildvcs=false", "-ldflags=-s", "-o", Executable, "./cmd/outbox"}
 	}
-	build := exec.CommandContext(context.Background(), "go", "build", "-buildvcs=false", "-ldflags=-s", "-o", Executable, "./cmd/outbox") //nolint:gosec // the test names dir
+	build := exec.CommandContext(context.Background(), "go", args...) //nolint:gosec // the test names dir
 	build.Dir = strings.TrimSpace(string(root))
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the command: %w\n%s", err, out)
