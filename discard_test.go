@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -32,6 +33,7 @@ func backlog(t *testing.T) (*outbox.Outbox, []uuid.UUID) {
 }
 
 func TestDiscardReady(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
 	ready, both := []string{outbox.Ready}, []string{outbox.Ready, outbox.Scheduled}
 	for name, c := range map[string]struct {
 		filter                  outbox.Filter
@@ -74,6 +76,7 @@ func TestDiscardReady(t *testing.T) {
 }
 
 func TestReadyIsOnlyForDiscard(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
 	o, _ := backlog(t)
 	ctx, f := t.Context(), outbox.Filter{States: []string{outbox.Dead, outbox.Ready}}
 	_, requeue := o.Requeue(ctx, f, 0)
@@ -103,6 +106,7 @@ func TestReadyIsOnlyForDiscard(t *testing.T) {
 }
 
 func TestDiscardReadyIsOptional(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
 	full, ids := backlog(t)
 	o, err := outbox.New(full.DB(), plain{full.Dialect()}, outbox.Config{Lanes: 2})
 	if err != nil {

@@ -57,6 +57,7 @@ func (s fatalStore) Requeue(ctx context.Context, db dialect.DB, f dialect.Filter
 }
 
 func TestRequeueTakesEachMessageOnce(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
 	const dead = 2100 // more than a page
 	for _, builtIn := range []bool{true, false} {
 		full := withDead(t, dead)
@@ -136,6 +137,7 @@ func TestSelectionAfterTheClockWentBack(t *testing.T) {
 }
 
 func TestExpirable(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
 	o, _ := backlog(t)
 	_, err := o.DB().ExecContext(t.Context(), "UPDATE outbox SET created_at = 1, replay = seq <= 100, revision = 1 WHERE seq > 10")
 	if err != nil {
@@ -151,6 +153,7 @@ func TestExpirable(t *testing.T) {
 
 // An engine from another module replays in the order of its done table.
 func TestDiscardKeepsOrderForOtherEngines(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
 	full := withDead(t, 1200)
 	o, err := outbox.New(full.DB(), plain{full.Dialect()}, outbox.Config{Lanes: 2})
 	if err != nil {
@@ -209,6 +212,7 @@ func (s listingStore) Parked(ctx context.Context, db dialect.DB, f dialect.Filte
 }
 
 func TestListReadsItsMatchesTogether(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
 	var reads int
 	o := withStore(t, withDead(t, 700), func(s dialect.Store) dialect.Store { return listingStore{s, &reads} })
 	for limit, want := range map[int]int{600: 600, 900: 700} {

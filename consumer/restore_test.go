@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -185,6 +186,7 @@ func TestPurgeRepeatsNothing(t *testing.T) {
 
 // Duplicates commit no record that could prove the earlier ones, so the consumer writes a few marks.
 func TestManyDuplicatesLeaveNoRecords(t *testing.T) {
+	long.NightlyUnderRace(t, "handles 150 messages twice")
 	const n = 150
 	f := newFixture(t, consumer.Config{})
 	var messages []outbox.Message
@@ -201,6 +203,10 @@ func TestManyDuplicatesLeaveNoRecords(t *testing.T) {
 
 // Two instances have a plain handler, a batch handler and an ignored type. Some calls fail.
 func TestRestoresAtRandom(t *testing.T) {
+	restores := 4
+	if long.Enabled() {
+		restores = 15
+	}
 	for _, revisions := range []bool{false, true} {
 		t.Run(fmt.Sprint("Revisions=", revisions), func(t *testing.T) {
 			seed := rand.Uint64()
@@ -226,7 +232,7 @@ func TestRestoresAtRandom(t *testing.T) {
 				f.arrive(log[len(log)-10:]...)
 				time.Sleep(time.Duration(random.IntN(30)) * time.Millisecond)
 			}
-			for range 15 {
+			for range restores {
 				produce()
 				f.backUp()
 				position := len(log)

@@ -272,7 +272,7 @@ func TestPaceIsReachedAndKept(t *testing.T) {
 }
 
 func TestPaceSlowsNothingElse(t *testing.T) {
-	long.NightlyUnderRace(t, "simulates a long load")
+	heavyLoad(t)
 	for _, keys := range []int{0, 1, 100} {
 		withControls(t, 1, func(t *testing.T, c *controlled) {
 			c.must(c.op.Pace(t.Context(), outbox.Scope{Topic: "slow"}, 5))

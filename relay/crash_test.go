@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -65,6 +66,7 @@ func live(t *testing.T, m *memory, o *outbox.Outbox, b *broker, cfg relay.Config
 }
 
 func TestCrashingMessageDiesAlone(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	for name, c := range map[string]struct {
 		killers, attempts int
 		owner             string
@@ -281,6 +283,7 @@ func TestCallsShareTheirMarks(t *testing.T) {
 }
 
 func TestKillerInABatchIsFoundByHalves(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	for _, before := range []int{0, 123, 250, 399} {
 		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			others := m.enqueue(t, o, typed("before", before)...)

@@ -16,18 +16,25 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
+// keysByLane holds the keys that keyIn has found, for each number of lanes.
+var keysByLane = struct {
+	sync.Mutex
+	found map[[2]int][]string
+	tried map[int]int
+}{found: map[[2]int][]string{}, tried: map[int]int{}}
+
 // keyIn returns the nth key of a lane.
 func keyIn(lane, lanes, nth int) string {
-	for i := 0; ; i++ {
-		key := fmt.Sprint("key ", i)
-		if dialect.LaneOfKey(dialect.KeyHash(key), lanes) != lane {
-			continue
-		}
-		if nth == 0 {
-			return key
-		}
-		nth--
+	keysByLane.Lock()
+	defer keysByLane.Unlock()
+	wanted := [2]int{lane, lanes}
+	for len(keysByLane.found[wanted]) <= nth {
+		key := fmt.Sprint("key ", keysByLane.tried[lanes])
+		keysByLane.tried[lanes]++
+		at := [2]int{dialect.LaneOfKey(dialect.KeyHash(key), lanes), lanes}
+		keysByLane.found[at] = append(keysByLane.found[at], key)
 	}
+	return keysByLane.found[wanted][nth]
 }
 
 // ops counts a memory's operations.
@@ -255,7 +262,7 @@ func TestKeptLaneIsLost(t *testing.T) {
 
 // An overloaded relay shares its lanes with a new one.
 func TestOverloadedRelayShares(t *testing.T) {
-	long.NightlyUnderRace(t, "simulates a long load")
+	heavyLoad(t)
 	bubble.Test(t, func(t *testing.T) {
 		// Each relay has four workers, and a message takes 20 ms: 200 a second.
 		const lanes, rate = 16, 330

@@ -19,7 +19,7 @@ import (
 // poll. That holds although one read can fill all publish calls for a moment. It buys that latency with no
 // more than one poll per PollMin.
 func TestSteadyTrafficWaitsOnePoll(t *testing.T) {
-	long.NightlyUnderRace(t, "simulates a long load")
+	heavyLoad(t)
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		rate, lanes int

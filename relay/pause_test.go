@@ -100,7 +100,7 @@ func TestBackpressureNeverBlamesTheMessage(t *testing.T) {
 
 // A pause that the broker asks for is not cut short by RetryMax, BreakerMax, or answers to earlier calls.
 func TestRetryAfterPausesTheDestination(t *testing.T) {
-	long.NightlyUnderRace(t, "simulates a long load")
+	heavyLoad(t)
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m := newMemory(1)
 		o := m.open(t)

@@ -90,7 +90,7 @@ func trickle(t *testing.T, m *memory, o *outbox.Outbox, b *broker, n int, gap, m
 
 // Parked messages that stay unavailable do not stop the ready ones, however many they are.
 func TestParkedUnavailableStopNothing(t *testing.T) {
-	long.NightlyUnderRace(t, "simulates a long load")
+	heavyLoad(t)
 	const (
 		sick = 60
 		busy = 400 * time.Millisecond
@@ -236,7 +236,7 @@ func TestSlowBacklogIsPassed(t *testing.T) {
 
 // During a topic's outage, each of its messages is parked about once, and other topics are not delayed.
 func TestTopicOutageWritesLittle(t *testing.T) {
-	long.NightlyUnderRace(t, "simulates a long load")
+	heavyLoad(t)
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(8)
 		m.Full = true
@@ -253,7 +253,7 @@ func TestTopicOutageWritesLittle(t *testing.T) {
 
 // A destination that takes 20 messages a second gets all of them in the end.
 func TestOverloadedBroker(t *testing.T) {
-	long.NightlyUnderRace(t, "simulates a long load")
+	heavyLoad(t)
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m := newMemory(8)
 		o := m.open(t)
@@ -398,6 +398,7 @@ func TestSlowTopicIsShared(t *testing.T) {
 
 // A relay whose messages are all refused leaves them to a relay that works.
 func TestRefusedRelayStepsBack(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		sick, well := &broker{answer: func(context.Context, relay.Message) error { return errors.New("wrong password") }}, &broker{}
 		defer run(t, o, sick, relay.Config{})()

@@ -116,6 +116,13 @@ func (b *broker) got() []relay.Message {
 	return slices.Clone(b.accepted)
 }
 
+// count is len(b.got()) without the copy.
+func (b *broker) count() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.accepted)
+}
+
 // published compares the accepted messages of a key, in order, with ids.
 func (b *broker) published(t *testing.T, key string, ids []uuid.UUID) {
 	t.Helper()
@@ -133,9 +140,12 @@ func (b *broker) published(t *testing.T, key string, ids []uuid.UUID) {
 // wantAccepted checks that the broker has the messages.
 func (b *broker) wantAccepted(t *testing.T, ids ...uuid.UUID) {
 	t.Helper()
-	got := b.got()
+	got := make(map[uuid.UUID]bool)
+	for _, m := range b.got() {
+		got[m.ID] = true
+	}
 	for i, id := range ids {
-		if !slices.ContainsFunc(got, func(m relay.Message) bool { return m.ID == id }) {
+		if !got[id] {
 			t.Fatalf("message %d is not published", i)
 		}
 	}
@@ -452,7 +462,7 @@ func TestProbeIsOneMessage(t *testing.T) {
 // One unavailable topic stops no other and costs few calls. A whole outage pauses all
 // topics.
 func TestTopicUnavailableAlone(t *testing.T) {
-	long.NightlyUnderRace(t, "simulates a long load")
+	heavyLoad(t)
 	for _, ordered := range []bool{false, true} {
 		inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			var away, sick atomic.Bool
@@ -1183,6 +1193,7 @@ func TestScheduledIsNotEarly(t *testing.T) {
 }
 
 func TestPurgeIsOneRelaysTurn(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		var stops []func()
 		for range 3 {

@@ -31,6 +31,7 @@ func TestLoneRelayKeepsItsLanes(t *testing.T) {
 
 // A quiet topic is published beside ever new topics that hang.
 func TestQuietTopicBesideManyThatHang(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := hanging(func(key string) bool { return key == "" })
 		defer run(t, o, serial{b}, relay.Config{})()
@@ -47,7 +48,7 @@ func TestQuietTopicBesideManyThatHang(t *testing.T) {
 
 // Relays add up until there are as many as lanes, since each may use all its calls in one lane.
 func TestRelaysAddUp(t *testing.T) {
-	long.NightlyUnderRace(t, "simulates a long load")
+	heavyLoad(t)
 	for _, c := range []struct{ lanes, relays int }{{1, 1}, {8, 4}, {8, 8}} {
 		listed(t, c.lanes, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.enqueue(t, o, keyed("a", 1000*c.relays)...)
@@ -100,7 +101,7 @@ func TestSlowCallClosesNoLane(t *testing.T) {
 
 // A relay that cannot publish a topic leaves it to one that can, even if that one is busy. Other topics go on.
 func TestSickRelayHandsOver(t *testing.T) {
-	long.NightlyUnderRace(t, "simulates a long load")
+	heavyLoad(t)
 	for name, a := range map[string]answer{"hangs": hang, "unavailable": always(errAway), "refused": always(errors.New("wrong password"))} {
 		for _, load := range []int{0, 4000} {
 			t.Run(fmt.Sprint(name, " ", load), func(t *testing.T) {
@@ -234,6 +235,7 @@ func TestDrainNoticesThatItIsAlone(t *testing.T) {
 
 // While a lane waits for a hanging call before its handover, its healthy topics go on.
 func TestHandoverHoldsUpNoHealthyTopic(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := hanging(func(key string) bool { return strings.HasPrefix(key, "sick") })
 		m.enqueue(t, o, keyed("sick", 500)...)

@@ -34,7 +34,7 @@ func TestNamedLaneNeedsNoPoll(t *testing.T) {
 			defer run(t, o, b, relay.Config{})()
 			for n := range 1000 {
 				m.send(t, o, keyIn(n%8, 8, 0))
-				if synctest.Wait(); len(b.got()) != n+1 {
+				if synctest.Wait(); b.count() != n+1 {
 					t.Fatalf("got %d publishes right after the wake-up, want %d", len(b.got()), n+1)
 				}
 				time.Sleep(time.Millisecond)

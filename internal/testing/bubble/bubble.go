@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/outbox-suite/outbox/internal/harness/race"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // Test is [synctest.Test], but uses one processor under the race detector.
@@ -22,6 +23,15 @@ func Test(t *testing.T, f func(*testing.T)) {
 		defer leave()
 	}
 	synctest.Test(t, f) //nolint:forbidigo // the only call
+}
+
+// Main is the TestMain of a package that spends its time in bubbles. Their goroutines run only briefly, so further
+// processors mostly spin. An everyday run therefore uses one.
+func Main(m *testing.M) {
+	if !race.Enabled && !long.Enabled() {
+		runtime.GOMAXPROCS(1)
+	}
+	m.Run()
 }
 
 var (

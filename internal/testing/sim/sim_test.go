@@ -12,21 +12,27 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/harness/race"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/memory"
 )
 
-func TestFixedSeeds(t *testing.T) {
-	n := uint64(200)
-	if race.Enabled {
-		n = 30
-	}
-	for seed := range n {
+func TestMain(m *testing.M) { bubble.Main(m) }
+
+// everydaySeeds is where TestFixedSeeds ends and TestMoreFixedSeeds begins.
+const everydaySeeds = 40
+
+// runRange runs a range of seeds, and every second one also with an operator.
+func runRange(t *testing.T, from, to uint64) {
+	for seed := from; seed < to; seed++ {
 		if run(t, seed); seed%2 == 0 {
 			run(t, firstControlled+seed)
 		}
 	}
+}
+
+func TestFixedSeeds(t *testing.T) {
+	runRange(t, 0, everydaySeeds)
 	// These seeds cover cases that few random seeds reach.
 	for _, seed := range []uint64{
 		297472545575,  // a killed relay that is still listed
@@ -40,6 +46,11 @@ func TestFixedSeeds(t *testing.T) {
 	} {
 		run(t, seed)
 	}
+}
+
+func TestMoreFixedSeeds(t *testing.T) {
+	long.Nightly(t, "runs 240 further seeds")
+	runRange(t, everydaySeeds, 200)
 }
 
 func TestFreshSeeds(t *testing.T) {
