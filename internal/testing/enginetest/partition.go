@@ -20,8 +20,10 @@ func RunPartitioned(t *testing.T, target conformance.Target, match string, atLea
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range report.Failed() {
-		t.Error(r)
+	for _, r := range report.Results {
+		if r.Status == conformance.Failed || r.Status == conformance.Inconclusive {
+			t.Errorf("%s is %s\n%v", r.Name, r.Status, r)
+		}
 	}
 	if n := report.Counts()[conformance.Passed]; n < atLeast {
 		t.Errorf("%d scenarios passed, want at least %d", n, atLeast)
