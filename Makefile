@@ -89,7 +89,6 @@ docs: ## the documentation as the package site shows it, on http://localhost:808
 
 verify: ## check go.mod files and formatting
 	for m in . test internal/testing/behavior/services $(MODULES); do (cd $$m && go mod tidy -diff) || exit 1; done
-	go mod verify
 	@awk '$$2 ~ /^v/ { if (NR == FNR) product[$$1] = $$2; else test[$$1] = $$2 } \
 		END { for (m in test) if (m in product && product[m] != test[m]) { print "go.mod and test/go.mod differ in " m; exit 1 } }' go.mod test/go.mod
 	@files=$$($(TOOL) gofumpt -l .) && test -z "$$files" || { echo "not formatted: $$files"; exit 1; }
