@@ -20,7 +20,7 @@ test: ## the short tests, without a database server
 
 LONG ?= 1
 # SQLite's translated C is not instrumented: that makes it many times slower.
-RACE ?= -race -gcflags=modernc.org/sqlite/lib=-race=false -gcflags=modernc.org/libc/...=-race=false
+RACE ?= -race -gcflags=modernc.org/sqlite/lib=-race=false -gcflags=modernc.org/libc/...=-race=false -gcflags=modernc.org/memory=-race=false
 # Compiling first keeps the compiler from starving running tests.
 compile:
 	exec >/dev/null; $(call go,list,$(RACE) -export -deps -test)
