@@ -114,7 +114,6 @@ func (s *shop) catchUp(m *memory, source receive.Source, n int) {
 	s.awaitAll()
 	stop()
 	s.connect(m, source)()
-	s.awaitNoPulls()
 }
 
 // awaitPull waits until a source has had its first look.
@@ -285,12 +284,12 @@ func TestSourceAfterABackupWithoutPositions(t *testing.T) {
 		first = append(first, receive.Delivery{Body: numbered.Body(n+1, 0)})
 	}
 	s.must(future.Store(t.Context(), first))
-	stop := future.Run(future.filtered())
+	stop := future.start(future.filtered())
 	future.awaitAll()
 	stop()
 
 	m.refusal = errors.New("the loss is not recorded")
-	stop = s.Run(remembering{s.filtered(), m})
+	stop = s.start(remembering{s.filtered(), m})
 	s.AwaitError(m.refusal.Error())
 	if stop(); s.Seen().Stored > 5 {
 		t.Error("the source went on without recording the loss")
@@ -368,7 +367,7 @@ func TestSourceReportsTrims(t *testing.T) {
 			s.send(2, 0)
 			s.trim(2)
 			m.refusal = errors.New("the loss is not recorded")
-			stop := s.Run(remembering{source, m})
+			stop := s.start(remembering{source, m})
 			s.AwaitError(m.refusal.Error())
 			stop()
 			m.refusal = nil
@@ -437,7 +436,6 @@ func TestSourceReportsTrims(t *testing.T) {
 			s.trim(2)
 			stop()
 		}
-		s.awaitNoPulls()
 		s.junk("other", 1)
 		s.catchUp(m, s.filtered(), 1)
 		s.wantNoLoss(m)

@@ -199,12 +199,23 @@ func (s *shop) awaitMemory(m *memory, what string, done func() bool) {
 	})
 }
 
-// connect runs a source with a memory, and waits until it has checked its position.
+// start runs a source. Its pull outlives it for a moment and could take the next message, so stop waits
+// until the durable has no pulls. Call stop only if no other source runs.
+func (s *shop) start(source receive.Source) (stop func()) {
+	cancel := s.Run(source)
+	return func() {
+		s.t.Helper()
+		cancel()
+		s.awaitNoPulls()
+	}
+}
+
+// connect starts a source with a memory, and waits until it has checked its position.
 func (s *shop) connect(m *memory, source receive.Source) (stop func()) {
 	s.t.Helper()
 	var before int
 	m.with(func() { before = m.reports })
-	stop = s.Run(remembering{source, m})
+	stop = s.start(remembering{source, m})
 	s.awaitMemory(m, "a call of Waiting", func() bool { return m.reports > before })
 	return stop
 }
