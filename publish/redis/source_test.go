@@ -36,7 +36,7 @@ func TestSourceOnRedis8(t *testing.T) {
 
 func sourceTarget(b *broker) sourcetest.Target {
 	source := func(_ context.Context, addr, topic string) (receive.Source, error) {
-		return redis.NewSource(&goredis.Options{Addr: addr, Password: password}, redis.SourceConfig{Streams: []string{topic}})
+		return redis.NewSource(&goredis.Options{Addr: addr, Password: password, Dialer: dial}, redis.SourceConfig{Streams: []string{topic}})
 	}
 	return sourcetest.Target{
 		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
@@ -99,7 +99,7 @@ func (b *broker) awaitAcks(t *testing.T) {
 
 func (b *broker) source(t *testing.T, user string, streams ...string) *redis.Source {
 	t.Helper()
-	source, err := redis.NewSource(&goredis.Options{Addr: b.address(), Username: user, Password: password, PoolSize: 1}, redis.SourceConfig{Streams: streams})
+	source, err := redis.NewSource(&goredis.Options{Addr: b.address(), Username: user, Password: password, PoolSize: 1, Dialer: dial}, redis.SourceConfig{Streams: streams})
 	if err != nil {
 		t.Fatal(err)
 	}
