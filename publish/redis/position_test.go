@@ -84,7 +84,6 @@ func TestHoleInThePendingListIsReadAgain(t *testing.T) {
 
 func TestCloneIsReportedAndTakesNothing(t *testing.T) {
 	onBoth(t, func(t *testing.T, b *broker, d *database) {
-		long.Slow(t, "waits for the source's periodic checks")
 		d.run(b.source(t, "", orders))
 		n := 0
 		await.True(t, "a loss", func() bool {

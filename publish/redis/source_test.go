@@ -29,8 +29,10 @@ func TestSource(t *testing.T) {
 }
 
 func TestSourceOnRedis8(t *testing.T) {
-	long.Nightly(t, "repeats the sources' suite")
+	long.Nightly(t, "repeats scenarios of the sources' suite")
 	t.Parallel()
+	long.ReleaseScenarios(t, "does not depend on the server's version",
+		"Instances", "Network", "Outage/DownAtTheStart", "Receiver", "Stop", "Store", "String")
 	sourcetest.Run(t, sourceTarget(launch(t, recent(t), "")))
 }
 

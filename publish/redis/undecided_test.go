@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/testing/cutovertest"
-	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -130,7 +129,6 @@ func TestRetiredWorkerStopsNoRepair(t *testing.T) {
 }
 
 func TestWorkerBesideAReceiver(t *testing.T) {
-	long.Slow(t, "waits for the source's periodic checks")
 	onBoth(t, func(t *testing.T, b *broker, d *database) {
 		b.add(t, orders, 1, 5, 0)
 		d.run(b.source(t, "", orders))

@@ -13,6 +13,7 @@ import (
 )
 
 func TestSoundSourcePasses(t *testing.T) {
+	long.Slow(t, "runs the whole suite")
 	t.Parallel()
 	target := targetWith(t, "")
 	target.Watch, target.Patience = 50*time.Millisecond, 3*time.Minute
@@ -20,6 +21,7 @@ func TestSoundSourcePasses(t *testing.T) {
 }
 
 func TestSoundTrackingSourcePasses(t *testing.T) {
+	long.Slow(t, "runs the whole suite")
 	t.Parallel()
 	target := trackingTargetWith(t, "")
 	target.Watch, target.Patience = 50*time.Millisecond, 3*time.Minute
@@ -28,7 +30,7 @@ func TestSoundTrackingSourcePasses(t *testing.T) {
 }
 
 func TestWrappedSinkPasses(t *testing.T) {
-	long.Slow(t, "repeats scenarios of the suite")
+	long.Nightly(t, "repeats scenarios of the suite")
 	t.Parallel()
 	target := trackingTargetWith(t, wrapsItsSink)
 	target.Watch, target.Patience = 50*time.Millisecond, 3*time.Minute

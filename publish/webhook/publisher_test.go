@@ -37,6 +37,9 @@ func TestPublisher(t *testing.T) {
 			}
 			if mode == webhook.Structured {
 				target.Known = map[string]string{"Accept/PayloadIsExact": "an event in JSON keeps the value of JSON data, not the space between its tokens"}
+			} else {
+				long.ReleaseScenarios(t, "does not depend on the mode",
+					"Accept/AckedIsDurable", "Close", "Network", "Order", "Outage", "Pause", "Slow")
 			}
 			publishtest.Run(t, target)
 		})

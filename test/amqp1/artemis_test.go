@@ -146,6 +146,7 @@ func (a artemis) target(grace time.Duration) publishtest.Target {
 
 func TestArtemisSuite(t *testing.T) {
 	long.Nightly(t, "runs the publishers' suite, which restarts the broker")
+	t.Parallel()
 	publishtest.Run(t, artemis{artemistest.Start(t)}.target(time.Hour))
 }
 

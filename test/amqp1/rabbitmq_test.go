@@ -158,6 +158,9 @@ func (r *rabbit) expiring(ctx context.Context) (_ relay.Publisher, expire, renew
 }
 
 func TestRabbitMQSuite(t *testing.T) {
+	t.Parallel()
+	long.ReleaseScenarios(t, "finds the broker down, and runs on Artemis too",
+		"Outage/DownAtTheStart", "Outage/DownIsUnavailable")
 	publishtest.Run(t, newRabbit(t).target(time.Hour))
 }
 

@@ -25,6 +25,8 @@ func TestPublisher(t *testing.T) {
 	on(t, func(t *testing.T, r route) {
 		if r.standard {
 			long.Nightly(t, "repeats the suite without FIFO")
+			long.ReleaseScenarios(t, "does not depend on FIFO",
+				"Accept/AckedIsDurable", "Close", "Concurrent", "Network", "Outage", "Slow")
 		}
 		long.NightlyScenarios(t, "waits for timeouts, or sends much through a slow emulator",
 			"Concurrent", "Network", "Order", "Outage", "Slow")
@@ -111,6 +113,8 @@ func TestSource(t *testing.T) {
 	on(t, func(t *testing.T, r route) {
 		if r.sns {
 			long.Nightly(t, "repeats the suite behind a topic")
+			long.ReleaseScenarios(t, "does not depend on what fills the queue",
+				"Instances", "Loss", "Network", "Outage", "Position", "Receiver", "Restore", "Start", "Stop", "Store", "Waiting")
 		}
 		long.NightlyScenarios(t, "waits for timeouts, or sends much through a slow emulator",
 			"Instances", "Network", "Order", "Outage", "Receiver", "Store", "Waiting")

@@ -21,14 +21,14 @@ type broker struct {
 	source    func(s spec) (receive.Source, error)
 	// litter publishes garbage to the topic.
 	litter func(ctx context.Context, url, topic string) error
-	// with is the only engine that this broker is tested with, unless OUTBOX_FULL is set. Empty means all engines.
+	// with is the broker's engine in TestPairs. The other engines run only for a release.
 	with string
 }
 
 var brokers = []broker{
-	{"nats", launchNATS, prepareNATS, publishNATS, subscribeNATS, sourceNATS, litterNATS, ""},
-	{"rabbitmq", launchRabbitMQ, prepareRabbitMQ, publishRabbitMQ, subscribeRabbitMQ, sourceRabbitMQ, litterRabbitMQ, ""},
-	{"kafka", launchKafka, prepareKafka, publishKafka, subscribeKafka, sourceKafka, litterKafka, ""},
+	{"nats", launchNATS, prepareNATS, publishNATS, subscribeNATS, sourceNATS, litterNATS, "postgres"},
+	{"rabbitmq", launchRabbitMQ, prepareRabbitMQ, publishRabbitMQ, subscribeRabbitMQ, sourceRabbitMQ, litterRabbitMQ, "mysql"},
+	{"kafka", launchKafka, prepareKafka, publishKafka, subscribeKafka, sourceKafka, litterKafka, "mariadb"},
 	{"redis", launchRedis, prepareRedis, publishRedis, subscribeRedis, sourceRedis, litterRedis, "sqlite"},
 }
 

@@ -62,7 +62,7 @@ var everyFault = []fault{relayDies, relayKilled, consumerDies, consumerKilled, h
 
 func sizeOf(restarts bool) scale {
 	s := scale{orders: 20, calm: 45, storm: 45, faults: everyFault}
-	if os.Getenv("OUTBOX_FULL") != "" {
+	if long.Full() {
 		s = scale{orders: 50, calm: 500, storm: 200, faults: append(slices.Repeat(everyFault, 3), serverStopped)}
 	}
 	if !restarts {
@@ -71,16 +71,16 @@ func sizeOf(restarts bool) scale {
 	return s
 }
 
-// TestPairs tests every engine with every broker, end to end.
+// TestPairs tests each engine and each broker end to end, and all their pairs for a release.
 func TestPairs(t *testing.T) {
-	long.Nightly(t, "runs every engine with every broker")
+	long.Nightly(t, "kills servers and brokers")
 	for _, e := range engines {
 		t.Run(e.name, func(t *testing.T) {
 			for _, b := range brokers {
-				if b.with != "" && b.with != e.name && os.Getenv("OUTBOX_FULL") == "" {
-					continue
-				}
 				t.Run(b.name, func(t *testing.T) {
+					if b.with != e.name {
+						long.Release(t, "the engine and the broker each run in another pair")
+					}
 					shop, billing, server := e.databases(t)
 					if server == nil {
 						t.Logf("the database of %s is not restarted here", e.name)

@@ -45,7 +45,7 @@ func TestHandlersBriefly(t *testing.T) {
 		t.Run(b.name, func(t *testing.T) {
 			switch b.name {
 			case "rabbitmq", "redis", webhooks.name:
-				long.Nightly(t, "repeats the flow on one more broker")
+				long.Release(t, "TestManyMessages has these faults too")
 			}
 			t.Parallel()
 			faults := []fault{producerDies, relayDies, receiverDies}
@@ -57,12 +57,15 @@ func TestHandlersBriefly(t *testing.T) {
 	}
 }
 
-// TestHandlersWithoutBroker kills every part in every way, between every ordered pair of engines.
+// TestHandlersWithoutBroker kills every part in every way. Each engine sends to the next, and to all for a release.
 func TestHandlersWithoutBroker(t *testing.T) {
 	long.Nightly(t, "kills every part in every way")
-	for _, from := range engines {
-		for _, to := range engines {
+	for i, from := range engines {
+		for j, to := range engines {
 			t.Run(from.name+"-"+to.name, func(t *testing.T) {
+				if j != (i+1)%len(engines) {
+					long.Release(t, "each engine sends and receives in another pair")
+				}
 				t.Parallel()
 				runFlow(t, from, to, direct, scale{orders: 40, calm: 40, storm: long.Size(1000, 100), burst: 3, faults: everyDeath})
 			})
@@ -70,14 +73,18 @@ func TestHandlersWithoutBroker(t *testing.T) {
 	}
 }
 
-// TestManyMessages has the brokers carry 100,000 messages together, and kills every part twice on each.
+// TestManyMessages kills every part in every way on each broker. For a release it does so twice, and the
+// brokers carry 100,000 messages together.
 func TestManyMessages(t *testing.T) {
-	long.Nightly(t, "sends 100,000 messages")
-	const each = 20_000
+	long.Nightly(t, "kills every part in every way")
+	s := scale{orders: 40, calm: 300, storm: 100, burst: 3, faults: everyDeath}
+	if long.Full() {
+		s = scale{orders: 200, calm: 1200, storm: 1200, burst: 10, faults: slices.Repeat(everyDeath, 2)}
+	}
+	each := long.Size(20_000, 1000) // an eighth rolls back
 	for _, b := range carriers() {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
-			s := scale{orders: 200, calm: 1200, storm: 1200, burst: 10, faults: slices.Repeat(everyDeath, 2)} // an eighth rolls back
 			if n := runFlow(t, engineNamed("postgres"), engineNamed("postgres"), b, s); n < each {
 				t.Errorf("%d messages took effect, want at least %d", n, each)
 			}

@@ -14,7 +14,7 @@ import (
 
 // TestBreakages breaks each stage on purpose. The suite must detect and name the bug.
 func TestBreakages(t *testing.T) {
-	long.Slow(t, "starts brokers and kills processes")
+	long.Nightly(t, "runs a trial for each broken stage")
 	for _, c := range []struct {
 		broken, name string
 		broker       string

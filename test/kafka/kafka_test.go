@@ -32,10 +32,12 @@ func TestTransactionalPublisher(t *testing.T) {
 
 func testPublisher(t *testing.T, c kafka.Config) {
 	t.Helper()
-	long.Nightly(t, "repeats on a simulated broker what TestKafka runs on Kafka")
+	long.Nightly(t, "repeats scenarios on a simulated broker with a login")
 	t.Parallel()
 	b := kafkatest.New(t)
 	r := reader{b.Address, []kgo.Opt{kafkatest.Auth()}}
+	long.ReleaseScenarios(t, "does not depend on the login, and runs on Kafka too",
+		"Accept", "Concurrent", "Header", "Order", "Pause", "Slow")
 	publishtest.Run(t, publishtest.Target{
 		New: func(context.Context) (relay.Publisher, error) {
 			return kafka.Connect(b.Address, c, kafkatest.Auth())

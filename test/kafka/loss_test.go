@@ -29,11 +29,15 @@ import (
 )
 
 func TestSourcePositions(t *testing.T) {
+	long.Slow(t, "runs many sources")
 	t.Parallel()
 	for name, balancer := range map[string]kgo.Opt{
 		"cooperative": kgo.Balancers(kgo.CooperativeStickyBalancer()), "eager": kgo.Balancers(kgo.RangeBalancer()), "server-side": kgo.ServerSideBalancer(),
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "cooperative" {
+				long.Nightly(t, "repeats on a simulated broker what TestKafkaSource runs on Kafka")
+			}
 			t.Parallel()
 			_, r := newCluster(t, kfake.NumBrokers(2))
 			r.options = []kgo.Opt{balancer}

@@ -20,17 +20,24 @@ import (
 	"github.com/outbox-suite/outbox/test/internal/kafkatest"
 )
 
-// TestKafka runs the suites on Apache Kafka.
+// TestKafka runs the publishers' suite on Apache Kafka.
 func TestKafka(t *testing.T) {
 	t.Parallel()
 	b := kafkatest.Start(t)
-	runSuites(t, b.Address, b)
+	runPublishers(t, b.Address, b)
 	t.Run("fences", func(t *testing.T) {
 		r := reader{addr: b.Address}
 		awaitTransactions(t, r)
 		t.Run("StaleRelayIsFenced", func(t *testing.T) { staleRelayIsFenced(t, r) })
 		t.Run("OwnerTakesTheProducerBack", func(t *testing.T) { ownerTakesTheProducerBack(t, r) })
 	})
+}
+
+// TestKafkaSource has its own broker, so that it need not wait for TestKafka.
+func TestKafkaSource(t *testing.T) {
+	t.Parallel()
+	b := kafkatest.Start(t)
+	runSources(t, b.Address, b)
 }
 
 // awaitTransactions waits until a broker that has just started can coordinate transactions.
@@ -59,7 +66,8 @@ func TestServers(t *testing.T) {
 				return err
 			}, testcontainers.WithCmd(s.cmd...))
 			b.RemoveAfter(t)
-			runSuites(t, b.Address, b)
+			runPublishers(t, b.Address, b)
+			runSources(t, b.Address, b)
 		})
 	}
 }
@@ -72,8 +80,8 @@ type process interface {
 	Resume(context.Context) error
 }
 
-// runSuites runs publishtest and sourcetest on a single broker, and ignores its advertised address.
-func runSuites(t *testing.T, address string, b process) {
+// runPublishers runs publishtest on a single broker, and ignores its advertised address.
+func runPublishers(t *testing.T, address string, b process) {
 	t.Helper()
 	r := reader{address, []kgo.Opt{via(address)}}
 	for name, c := range map[string]kafka.Config{"plain": {}, "transactions": {TransactionalID: "shop"}} {
@@ -83,6 +91,13 @@ func runSuites(t *testing.T, address string, b process) {
 		}
 		t.Run(name, func(t *testing.T) {
 			long.NightlyScenarios(t, "restarts the broker", "Outage", "Accept/AckedIsDurable", "Order/AcrossOutage")
+			if c.TransactionalID != "" {
+				long.NightlyScenarios(t, "waits for timeouts in a second mode", "Network", "Slow")
+				long.ReleaseScenarios(t, "does not depend on transactions",
+					"Accept/KeysAreExact", "Accept/NilIsNotEmpty", "Accept/PayloadIsExact", "Header")
+				long.ReleaseScenarios(t, "restarts the broker, and runs in TestTransactionalPublisher too",
+					"Outage/DownAtTheStart", "Outage/DownIsUnavailable", "Outage/RecoversByItself")
+			}
 			publishtest.Run(t, publishtest.Target{
 				New:     func(ctx context.Context) (relay.Publisher, error) { return through(ctx, address) },
 				Topic:   func(ctx context.Context) (string, error) { return r.newTopic(ctx, 2, nil) },
@@ -97,13 +112,19 @@ func runSuites(t *testing.T, address string, b process) {
 			})
 		})
 	}
+}
+
+// runSources is like runPublishers for sourcetest and the tests of positions.
+func runSources(t *testing.T, address string, b process) {
+	t.Helper()
+	r := reader{address, []kgo.Opt{via(address)}}
 	t.Run("source", func(t *testing.T) {
 		target := sourceTarget(address)
 		target.Kill, target.Start = b.Kill, b.Start
 		if server, ok := b.(*kafkatest.Server); ok {
 			target.CutBack = server.CutBack
 		}
-		long.NightlyScenarios(t, "restarts the broker", "Outage")
+		long.NightlyScenarios(t, "restarts the broker", "Outage", "Position/BeyondTheEnd")
 		sourcetest.Run(t, target)
 	})
 	t.Run("positions", func(t *testing.T) { testPositions(t, r) })

@@ -25,11 +25,13 @@ import (
 )
 
 func TestSource(t *testing.T) {
-	long.Nightly(t, "repeats on a simulated broker what TestKafka runs on Kafka")
+	long.Nightly(t, "repeats scenarios on a simulated broker with a login")
 	t.Parallel()
 	b := kafkatest.New(t)
 	target := sourceTarget(b.Address, kafkatest.Auth())
 	target.Kill, target.Start, target.Secret = b.Kill, b.Start, password
+	long.ReleaseScenarios(t, "does not depend on the login, and runs on Kafka too",
+		"Ack", "Content", "Instances", "Loss", "Order", "Receiver", "Restore", "Start", "Waiting")
 	sourcetest.Run(t, target)
 }
 

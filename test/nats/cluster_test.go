@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -144,7 +143,7 @@ func TestCluster(t *testing.T) {
 		Deduplicates: true, KeepsNil: true, Secret: password,
 	}
 	match := "^(Accept/EverythingArrives|Order/AcrossOutage)$"
-	if os.Getenv("OUTBOX_FULL") != "" { // each kill costs elections, which take seconds
+	if long.Full() { // each kill costs elections, which take seconds
 		match = "^(Accept/.*|Header/.*|Order/AcrossOutage|Duplicate/.*|Outage/KilledInMidPublish|Concurrent/.*)$"
 	}
 	suite.Run(t, target, match)

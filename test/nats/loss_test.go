@@ -324,6 +324,7 @@ func TestSourceAdoptsADurable(t *testing.T) {
 
 // Streams that remove acknowledged messages lose nothing that way.
 func TestSourceInventsNoLoss(t *testing.T) {
+	long.Slow(t, "runs many sources")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{})
 	for _, retention := range []jetstream.RetentionPolicy{jetstream.InterestPolicy, jetstream.WorkQueuePolicy} {
@@ -356,6 +357,7 @@ func TestSourceInventsNoLoss(t *testing.T) {
 }
 
 func TestSourceReportsTrims(t *testing.T) {
+	long.Slow(t, "runs many sources")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{Users: blindUser})
 	const dropped = "has dropped messages"
@@ -464,6 +466,7 @@ func TestSourceReportsTrims(t *testing.T) {
 }
 
 func TestSourceRestoresItsDurable(t *testing.T) {
+	long.Slow(t, "runs many sources")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{})
 	for _, retention := range []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.WorkQueuePolicy} {

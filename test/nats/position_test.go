@@ -43,6 +43,7 @@ func (s *shop) replaceDurable(start uint64) {
 }
 
 func TestSourceRepairsItsDatabase(t *testing.T) {
+	long.Slow(t, "runs many sources")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{Users: blindUser})
 	t.Run("Busy", func(t *testing.T) {
@@ -54,7 +55,6 @@ func TestSourceRepairsItsDatabase(t *testing.T) {
 		})
 	})
 	t.Run("Idle", func(t *testing.T) {
-		long.Slow(t, "waits for the source's periodic checks")
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
 		s.connect(m, s.filtered())
 		s.loseCommits(m, s.filtered())
@@ -113,6 +113,7 @@ func TestSourceRepairsItsDatabase(t *testing.T) {
 
 // The database has lost messages that the stream has removed. The report tells from when to replay them.
 func TestSourceCannotReadAgain(t *testing.T) {
+	long.Slow(t, "runs many sources")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{Users: blindUser})
 	const advice = "outbox replay --since "
@@ -149,7 +150,6 @@ func TestSourceCannotReadAgain(t *testing.T) {
 		})
 	}
 	t.Run("IdleAndBlind", func(t *testing.T) {
-		long.Slow(t, "waits for the source's periodic checks")
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{Retention: jetstream.WorkQueuePolicy}), newMemory()
 		s.loseCommits(m, s.filtered(asBlind))
 		s.awaitMemory(m, "a loss", func() bool { return len(m.losses) > 0 })
@@ -161,6 +161,7 @@ func TestSourceCannotReadAgain(t *testing.T) {
 
 // An older receiver has read a quiet subject, and the stream has since dropped the messages of others.
 func TestSourceAfterAnUpgrade(t *testing.T) {
+	long.Slow(t, "runs many sources")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{})
 	older := func(s *shop, m *memory) {
@@ -226,6 +227,7 @@ func TestSourceFollowsAFastStream(t *testing.T) {
 }
 
 func TestOperatorReplacesTheDurable(t *testing.T) {
+	long.Slow(t, "runs many sources")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{Users: blindUser})
 	for name, options := range map[string][]natsgo.Option{"Ahead": nil, "AheadAndBlind": {asBlind}} {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/testing/cutovertest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
 	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/receive"
@@ -40,6 +41,7 @@ func (s *shop) wantUndecided(m *memory, source receive.Source) {
 }
 
 func TestSecondCutover(t *testing.T) {
+	long.Slow(t, "runs many sources")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{})
 	for name, pass := range map[string]func(*shop){

@@ -41,6 +41,8 @@ func testSuite(t *testing.T, b *broker) {
 		t.Run(kind, func(t *testing.T) {
 			if kind == amqp.QueueTypeClassic {
 				long.Nightly(t, "repeats the suite on a second kind of queue")
+				long.ReleaseScenarios(t, "does not depend on the kind of queue",
+					"Outage/DownAtTheStart", "Receiver", "Restore", "Start", "Stop", "String")
 			}
 			long.NightlyScenarios(t, "restarts the broker", "Outage")
 			long.NightlyScenarios(t, "waits for the source's periodic checks", "Position/Shared")

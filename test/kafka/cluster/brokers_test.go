@@ -19,7 +19,7 @@ import (
 )
 
 func leaderKilled(t *testing.T, c *cluster) {
-	all := c.bothWays(t, false)
+	all := c.bothWays(t)
 	b := c.leader(t, all[0].topic)
 	c.during(t, b.Kill, b.Start, func() { all.each(t, (*load).flows) })
 	all.each(t, (*load).finish)
@@ -28,13 +28,13 @@ func leaderKilled(t *testing.T, c *cluster) {
 // A frozen leader keeps its connections open, and still believes that it leads when it wakes.
 // Every broker leads some partitions. The first in the list of seeds must not hide the others.
 func leaderFrozen(t *testing.T, c *cluster) {
-	all, b := c.bothWays(t, false), c.brokers[0]
+	all, b := c.bothWays(t), c.brokers[0]
 	c.during(t, b.Pause, b.Resume, func() { all.each(t, (*load).flows) })
 	all.each(t, (*load).finish)
 }
 
 func rollingRestart(t *testing.T, c *cluster) {
-	all := c.bothWays(t, false)
+	all := c.bothWays(t)
 	for _, b := range c.brokers {
 		c.during(t, b.Stop, b.Start, func() { all.each(t, (*load).flows) })
 	}
@@ -43,7 +43,7 @@ func rollingRestart(t *testing.T, c *cluster) {
 
 // A topic that lacks replicas waits, and says why. Another topic goes on.
 func tooFewReplicas(t *testing.T, c *cluster) {
-	all, healthy := c.bothWays(t, false), c.startLoad(t, setup{})
+	all, healthy := c.bothWays(t), c.startLoad(t, setup{})
 	for _, l := range all {
 		c.set(t, l.topic, "min.insync.replicas=3")
 	}
@@ -77,7 +77,7 @@ func (n *throttles) OnBrokerThrottle(kgo.BrokerMetadata, time.Duration, bool) { 
 
 // Relays that exceed their quota keep delivering.
 func quota(t *testing.T, c *cluster) {
-	all := c.bothWays(t, false)
+	all := c.bothWays(t)
 	limit := func(op kadm.AlterClientQuotaOp) {
 		for _, l := range all {
 			answers, err := c.admin.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{
@@ -87,7 +87,7 @@ func quota(t *testing.T, c *cluster) {
 			must(t, answers[0].Err)
 		}
 	}
-	limit(kadm.AlterClientQuotaOp{Key: "producer_byte_rate", Value: 2000})
+	limit(kadm.AlterClientQuotaOp{Key: "producer_byte_rate", Value: float64(500 * rate)})
 	for _, l := range all {
 		await.True(t, "the brokers to throttle", func() bool { return l.throttles.Load() >= 10 })
 		l.flows(t)
@@ -98,7 +98,7 @@ func quota(t *testing.T, c *cluster) {
 
 // Only the record that exceeds the topic's limit is dead.
 func recordTooLarge(t *testing.T, c *cluster) {
-	for _, l := range c.bothWays(t, false) {
+	for _, l := range c.inTurn(t, ways(false)) {
 		c.set(t, l.topic, "max.message.bytes=3000")
 		payload := make([]byte, 5000)
 		rand.Read(payload) // so that it does not compress

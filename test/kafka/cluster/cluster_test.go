@@ -4,6 +4,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"testing"
@@ -60,12 +61,33 @@ func TestCluster(t *testing.T) {
 // loads are several loads that meet the same fault.
 type loads []*load
 
-// bothWays starts a load without transactions and one with them. The second also lets the brokers assign its partitions.
-func (c *cluster) bothWays(t *testing.T, revisions bool) loads {
+// ways returns a setup without transactions and one with them. The second also lets the brokers assign its partitions.
+func ways(revisions bool) []setup {
+	return []setup{
+		{revisions: revisions},
+		{revisions: revisions, transactions: true, group: []kgo.Opt{kgo.ServerSideBalancer()}},
+	}
+}
+
+// bothWays starts a load for each of the ways.
+func (c *cluster) bothWays(t *testing.T) (all loads) {
 	t.Helper()
-	return loads{
-		c.startLoad(t, setup{revisions: revisions}),
-		c.startLoad(t, setup{revisions: revisions, transactions: true, group: []kgo.Opt{kgo.ServerSideBalancer()}}),
+	for _, s := range ways(false) {
+		all = append(all, c.startLoad(t, s))
+	}
+	return all
+}
+
+// inTurn yields a load for each setup. It stops each load before it starts the next.
+func (c *cluster) inTurn(t *testing.T, setups []setup) iter.Seq2[int, *load] {
+	return func(yield func(int, *load) bool) {
+		for i, s := range setups {
+			l := c.startLoad(t, s)
+			if !yield(i, l) {
+				return
+			}
+			l.stop()
+		}
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/relay"
@@ -26,6 +27,9 @@ const (
 	partitions = 6
 	keys       = 24 // enough to reach every partition
 )
+
+// rate is how many numbers of each key a load enqueues in a second.
+var rate = long.Size(4, 2)
 
 // A setup says how a load publishes and receives.
 type setup struct {
@@ -90,12 +94,20 @@ func (c *cluster) startLoad(t *testing.T, s setup) *load {
 	return l
 }
 
+func (l *load) stop() {
+	l.produce.stop()
+	for i := range l.relays {
+		l.relays[i].stop()
+		l.consumers[i].stop()
+	}
+}
+
 func (l *load) event() outbox.Event[int] { return outbox.Event[int]{Topic: l.topic, Type: "counted"} }
 
-// count enqueues the next number of every key, four times a second. While the effects lag
+// count enqueues the next number of every key, rate times a second. While the effects lag
 // far behind, it does so on every eighth tick, so that a slow machine catches up.
 func (l *load) count(ctx context.Context) error {
-	tick := time.Tick(250 * time.Millisecond)
+	tick := time.Tick(time.Second / time.Duration(rate))
 	for n := 0; ctx.Err() == nil; n++ {
 		<-tick
 		var effects int

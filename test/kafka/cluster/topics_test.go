@@ -23,9 +23,10 @@ import (
 
 // Relays and consumers restart in turn, so lanes and partitions move, with each way to rebalance a group.
 func instancesComeAndGo(t *testing.T, c *cluster) {
-	all := append(c.bothWays(t, false), c.startLoad(t, setup{transactions: true, group: []kgo.Opt{kgo.Balancers(kgo.RangeBalancer())}}))
-	for i, kind := range []string{"classic", "consumer", "classic"} {
-		l := all[i]
+	setups := append(ways(false), setup{transactions: true, group: []kgo.Opt{kgo.Balancers(kgo.RangeBalancer())}})
+	kinds := []string{"classic", "consumer", "classic"}
+	for i, l := range c.inTurn(t, setups) {
+		kind := kinds[i]
 		groups, err := kmsg.NewPtrListGroupsRequest().RequestWith(t.Context(), c.client)
 		must(t, err)
 		if !slices.ContainsFunc(groups.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == l.topic && g.GroupType == kind }) {
@@ -43,7 +44,7 @@ func instancesComeAndGo(t *testing.T, c *cluster) {
 
 // New partitions take over some keys. Revisions keep those keys in order.
 func partitionsAdded(t *testing.T, c *cluster) {
-	for _, l := range c.bothWays(t, true) {
+	for _, l := range c.inTurn(t, ways(true)) {
 		answers, err := c.admin.UpdatePartitions(t.Context(), partitions+1, l.topic)
 		must(t, errors.Join(err, answers.Error()))
 		await.True(t, "records in the new partition", func() bool {
@@ -56,7 +57,7 @@ func partitionsAdded(t *testing.T, c *cluster) {
 
 // Messages wait for a deleted topic. A replay brings back those that were deleted unread.
 func topicCreatedAnew(t *testing.T, c *cluster) {
-	for _, l := range c.bothWays(t, true) {
+	for _, l := range c.inTurn(t, ways(true)) {
 		must(t, kafkatest.DeleteTopic(t.Context(), c.client, l.topic))
 		l.waitsFor(t, "--create --topic")
 		must(t, kafkatest.CreateTopic(t.Context(), c.client, l.topic, partitions, nil))
@@ -67,7 +68,7 @@ func topicCreatedAnew(t *testing.T, c *cluster) {
 
 // Retention deletes records that a stopped group has not read. The group goes on, and a replay closes the gap.
 func retentionOverruns(t *testing.T, c *cluster) {
-	for _, l := range c.bothWays(t, true) {
+	for _, l := range c.inTurn(t, ways(true)) {
 		for _, k := range l.consumers {
 			k.stop()
 		}
