@@ -126,7 +126,7 @@ func (f *fixture) meetWrites() {
 	f.Is("rows of another range", f.Count(`SELECT COUNT(*) FROM {ready} WHERE lane = 1 AND seq = 2`), 1)
 	var n int
 	f.waitsFor(tx.Commit, func(ctx context.Context) error {
-		return f.DB.QueryRowContext(ctx, f.SQL(`SELECT COUNT(*) FROM {ready} WHERE lane = 1 AND seq > 2`)).Scan(&n)
+		return f.DB.QueryRowContext(ctx, f.SQL(`SELECT COUNT(*) FROM {ready} a WHERE a.lane = 1 AND a.seq > 2`)).Scan(&n)
 	})
 	f.Is("rows after the wait", n, 2)
 

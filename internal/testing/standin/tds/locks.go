@@ -17,8 +17,9 @@ import (
 //   - READUNCOMMITTED sees their new versions, without payloads.
 
 var (
-	// tableRead matches a quoted table, its alias, its hints and the start of its conditions.
-	tableRead = regexp.MustCompile(`\b(FROM|JOIN) (#\d+(?:\.#\d+)?)(?: AS (\w+))?(?: WITH (\{\d+}))?( ON | WHERE )?`)
+	// tableRead matches a quoted table, its alias, its hints and the start of its conditions. An alias
+	// without AS must be one letter, which no keyword is.
+	tableRead = regexp.MustCompile(`\b(FROM|JOIN) (#\d+(?:\.#\d+)?)( AS \w+| [A-Z]\b)?(?: WITH (\{\d+}))?( ON | WHERE )?`)
 	clauseEnd = regexp.MustCompile(` (WHERE|ORDER|GROUP|UNION|INNER|CROSS|OUTER) `)
 	seekable  = regexp.MustCompile(`^(?:\w+\.)?(#?\w+) (?:=|[<>]=?|IN) `)
 )
@@ -40,7 +41,7 @@ func (t *translator) meetWrites(level string) string {
 // meet rewrites a match of tableRead, which rest follows.
 func (t *translator) meet(m []string, rest string) string {
 	table, conditions := m[2], m[5]
-	alias := cmp.Or(m[3], "unnamed")
+	alias := cmp.Or(strings.TrimPrefix(m[3], " AS"), "unnamed")
 	var hints []string
 	if m[4] != "" {
 		hints = t.list(m[4])
