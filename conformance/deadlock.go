@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-
-	"github.com/outbox-suite/outbox/dialect"
 )
 
 // canDeadlock reports whether two transactions can write at once. If not, the scenario's result says so.
@@ -54,20 +52,21 @@ func (d *deadlock) enter(ctx context.Context, tx *sql.Tx, side int) error {
 	if err != nil {
 		return err
 	}
-	return d.lock(ctx, tx, 1-side)
+	err = d.lock(ctx, tx, 1-side)
+	if err != nil { // a timeout may end a deadlock before the server detects it
+		d.hadVictim.Store(true)
+	}
+	return err
 }
 
 func (d *deadlock) lock(ctx context.Context, tx *sql.Tx, side int) error {
 	_, err := d.t.store().Record(ctx, tx, "row", fmt.Sprint(d.name, "-", side))
-	if err != nil && classOf(d.t.target.Dialect, err) == dialect.Conflict {
-		d.hadVictim.Store(true)
-	}
 	return err
 }
 
 // confirm ends the scenario without a verdict if a deadlock was possible, and no side has lost one.
 func (d *deadlock) confirm() {
 	if d.possible && !d.hadVictim.Load() {
-		d.t.inconclusive("two transactions were to deadlock on inbox rows, but the engine reported no conflict")
+		d.t.inconclusive("two transactions were to deadlock on inbox rows, but each got the other's row")
 	}
 }
