@@ -28,7 +28,7 @@ func TestConformance(t *testing.T) {
 
 // TestWasteIsFound checks that the cost scenarios fail on a store that reads too many rows.
 func TestWasteIsFound(t *testing.T) {
-	long.Nightly(t, "runs scenarios on broken stores")
+	long.NightlyOnce(t, "runs scenarios on broken stores")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		costtest.Run(t, target(t, server.DSN, server), quote)
 	})

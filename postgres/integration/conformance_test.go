@@ -146,7 +146,7 @@ func (s *looseStore) Settle(ctx context.Context, db dialect.DB, lease dialect.Le
 
 // TestWasteIsFound checks that the cost scenarios fail on a store that reads too many rows.
 func TestWasteIsFound(t *testing.T) {
-	long.Nightly(t, "runs scenarios on broken stores")
+	long.NightlyOnce(t, "runs scenarios on broken stores")
 	costtest.Run(t, target(t, containers.Servers(t, "postgres")[0]), quote)
 }
 
