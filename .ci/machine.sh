@@ -62,7 +62,7 @@ clean_up() {
 	set +e
 	stop_steps
 	stop_postgres "$scratch"/server.*
-	if docker info >/dev/null 2>&1; then
+	if [[ -z $list ]] && docker info >/dev/null 2>&1; then
 		orphans | xargs --no-run-if-empty docker rm --force --volumes >/dev/null
 	fi
 	if [[ -n $dockerd_pid ]]; then
@@ -89,6 +89,9 @@ install_packages() {
 			--no-install-recommends "${missing[@]}" >"$tmp/apt.log" 2>&1 || { cat "$tmp/apt.log"; return 1; }
 	fi
 }
+
+# Choosing steps needs Git and Go's downloads.
+command -v git >/dev/null || install_packages ca-certificates git
 
 start_docker() {
 	if docker info >/dev/null 2>&1; then
@@ -143,7 +146,7 @@ prepare() {
 # finish: waits for all steps, and reports on the run.
 finish() {
 	await_steps 0
-	((${#names[@]} < declared)) || touch "$warm_mark"
+	((${#names[@]} < ${#files[@]})) || touch "$warm_mark"
 	report
 	((${#names[@]} == 0)) || check_leftovers
 }

@@ -1,6 +1,5 @@
-# Keeps the results of steps outside the repository, so that a later run can continue. It needs machine.sh.
+# Keeps the results of steps outside the repository, so that a later run can continue. It needs the folder $tmp.
 
-command -v git >/dev/null || install_packages git
 git init --quiet --bare "$tmp/tree.git"
 
 # tree: prints Git's hash of the working tree, with all that is not committed yet.

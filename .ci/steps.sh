@@ -1,7 +1,8 @@
 # Runs the steps of .ci/run or .ci/long side by side and reports on them. It needs options.sh,
 # results.sh, $fresh, and the function prepare, which it calls before the first step.
 
-declared=0 chosen=0 resumed=0 # counts of steps
+declare -A files=()   # the records of all steps, chosen or not
+chosen=0 resumed=0    # counts of steps
 slots=1
 names=()              # of the steps, by number
 declare -A running=() # the numbers of the running steps, by process
@@ -35,9 +36,12 @@ step() {
 		share=$(seconds "$1")
 		shift
 	fi
-	wanted "$1" || return 0
+	wanted "$@" || return 0
 	[[ -z $list ]] || { echo "$1" && return; }
-	((${#names[@]})) || prepare
+	if ((${#names[@]} == 0)); then
+		echo "the logs and results go to $results"
+		prepare
+	fi
 	await_steps $((slots - 1))
 	local n=${#names[@]}
 	names+=("$1") shares+=("$share")
@@ -56,14 +60,28 @@ step() {
 	running[$!]=$n
 }
 
-# wanted NAME: reports whether the options choose the next step. No other option changes a step's shard.
+# wanted NAME COMMAND...: reports whether the options choose the next step. No other option changes a step's shard.
 wanted() {
-	((declared++ % ${shard#*/} + 1 == ${shard%/*})) && [[ ${1,,} =~ ${only:-.} ]] || return 1
+	local file
+	file=$(record "$1")
+	[[ ! -v files[$file] ]] || refuse "rename the step '$1': another one has the same record"
+	files[$file]=1
+	(((${#files[@]} - 1) % ${shard#*/} + 1 == ${shard%/*})) && matches "$@" || return 1
 	((++chosen))
-	if [[ -n $resume && -e $(record "$1").passed ]]; then
+	if [[ -n $resume && -e $file.passed ]]; then
 		((++resumed))
 		return 1
 	fi
+}
+
+# matches NAME COMMAND...: reports whether the pattern matches a step's name, or a package in its command.
+matches() {
+	local word
+	for word; do
+		[[ $word == "$1" || $word == .* ]] || continue
+		[[ ! ${word,,} =~ ${only:-.} ]] || return 0
+	done
+	return 1
 }
 
 # not_run REASON: ends a step that this machine cannot run. The report names it, and does not fail.
@@ -111,7 +129,8 @@ time_line() {
 # nothing, since the machine may be slow or busy.
 report() {
 	local n other='' part=''
-	((chosen)) || refuse "no step of shard $shard matches '$only'"
+	[[ $shard == 1/1 ]] || part=" of shard $shard"
+	((chosen)) || refuse "no step$part matches the regular expression '$only'"
 	[[ -z $list ]] || return 0
 	await_steps 0
 	for n in "${failed[@]}"; do
@@ -124,7 +143,6 @@ report() {
 	done | sort --numeric-sort --reverse
 	time_line "$SECONDS" "$limit" "the whole run"
 	say "finished"
-	echo "the results are in $results"
 	[[ -z $resume ]] || echo "$resumed of $chosen steps had passed before"
 	for n in "${failed[@]}"; do
 		echo "FAILED: ${names[n]}"
@@ -133,6 +151,5 @@ report() {
 		cat "$tmp/not-run"
 		other=" other"
 	fi
-	[[ $shard == 1/1 ]] || part=" of shard $shard"
 	((${#failed[@]} == 0)) && echo "every$other step$part${only:+ that matches $only} passed"
 }

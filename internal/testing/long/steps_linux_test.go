@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// script has the steps a, b and c. The variable B holds a command that step b runs.
+// script has the steps a, b and c. The variable B holds a command that step b runs, and C is the name of step c.
 const script = `set -euo pipefail
 fresh=
 prepare() { :; }
@@ -22,20 +22,20 @@ groups=
 trap stop_steps EXIT
 step a work a
 step b work b "$B"
-step c work c
+step "$C" work c "" ./relay
 report`
 
 // A project is a working tree, and the folder of its results.
 type project struct {
 	*testing.T
-	tree, results string
+	tree, results, nameOfC string
 }
 
 func newProject(t *testing.T) project {
 	t.Helper()
 	long.Program(t, "git")
 	t.Parallel()
-	return project{t, t.TempDir(), t.TempDir()}
+	return project{t, t.TempDir(), t.TempDir(), "c"}
 }
 
 // run runs the script. want lists the steps that must start, and then "passed" or "failed".
@@ -48,7 +48,7 @@ func (p project) run(want, b string, args ...string) {
 	tmp := p.TempDir()
 	cmd := exec.CommandContext(p.Context(), "bash", slices.Concat([]string{"-c", script, "long"}, args)...)
 	cmd.Dir = p.tree
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "CI=" + scripts, "tmp=" + tmp, "B=" + b, "OUTBOX_CI_RESULTS=" + p.results}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "CI=" + scripts, "tmp=" + tmp, "B=" + b, "C=" + p.nameOfC, "OUTBOX_CI_RESULTS=" + p.results}
 	out, err := cmd.CombinedOutput()
 	verdict := "passed"
 	if err != nil {
@@ -105,10 +105,22 @@ func TestResultsBelongToOneTree(t *testing.T) {
 
 func TestShards(t *testing.T) {
 	p := newProject(t)
-	p.run("a passed", "", "a")
+	p.run("a passed", "", "^a")
 	p.run("c passed", "", "--resume", "--shard", "1/2")
 	p.run("b passed", "", "--shard=2/2")
 	p.run("passed", "", "--resume")
+}
+
+func TestPatternMatchesPackages(t *testing.T) {
+	p := newProject(t)
+	p.run("c passed", "", "relay")
+	p.run("failed", "", "work")
+}
+
+func TestStepsShareNoRecord(t *testing.T) {
+	p := newProject(t)
+	p.nameOfC = "./a"
+	p.run("failed", "", "--list")
 }
 
 func TestArgumentsThatRunNoStep(t *testing.T) {
