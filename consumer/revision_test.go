@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -81,7 +82,9 @@ func TestSecondMessageOfARevisionIsDead(t *testing.T) {
 	f.want("k", "1")
 }
 
-func TestDiscardedTimeoutLetsItsKeyGoOn(t *testing.T) {
+func TestDiscardedTimeoutLetsItsKeyGoOn(t *testing.T) { bubble.Test(t, testDiscardedTimeout) }
+
+func testDiscardedTimeout(t *testing.T) {
 	f := newFixture(t, consumer.Config{Revisions: true})
 	consumer.Handle(f.Consumer, exported, hang)
 	f.Configure(exported.Type, consumer.Settings{Timeout: 100 * time.Millisecond, MaxAttempts: 1})

@@ -227,7 +227,10 @@ func TestTraceContinuesThroughHandler(t *testing.T) {
 	}
 }
 
-func TestHandlerTimeoutIsNoRefusal(t *testing.T) {
+// In real time, the timeout could end the transaction's start instead of the handler.
+func TestHandlerTimeoutIsNoRefusal(t *testing.T) { bubble.Test(t, testHandlerTimeoutIsNoRefusal) }
+
+func testHandlerTimeoutIsNoRefusal(t *testing.T) {
 	traces := newTraces()
 	c, _ := watched(t, outboxtest.New(t, outbox.Config{}).DB(), telemetry.Config{TracerProvider: traces.provider}, 20*time.Millisecond, func(ctx context.Context, _ *sql.Tx, _ struct{}) error {
 		<-ctx.Done()
