@@ -7,7 +7,7 @@ import (
 )
 
 // blindLooks is how many looks in a row may fail to get the group's offsets, as while its coordinator changes.
-// After that the member warns. It reads on, since its cursors do not depend on those offsets.
+// After that the member warns. It reads on where a stored position is binding. Other partitions may wait for the offsets.
 const blindLooks = 2
 
 // watch looks at the partitions until ctx ends, no broker answers or the topics change. It goes on while Store waits.

@@ -21,6 +21,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/publish/sourcetest"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/test/internal/kafkatest"
 )
 
@@ -316,7 +317,8 @@ func TestSourceReadsOnWithoutOffsets(t *testing.T) {
 	c, r, sink := orders(t)
 	k := r.open(t)
 	count(t, k, "orders", 0, 1)
-	in := sink.Start(t, r.source(t, "orders"))
+	// Without a stored position, a cursor does depend on the group's offset.
+	in := sink.Start(t, remembering{r.source(t, "orders"), receive.MemoryOf(nil), newDatabase("first")})
 	awaitPosition(t, c, in, 1)
 	var repaired atomic.Bool
 	c.ControlKey(kmsg.OffsetFetch.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
