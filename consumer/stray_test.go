@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
+	"sync"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/publish/router"
@@ -107,6 +109,25 @@ func TestWrapAdmitsNoOtherRelay(t *testing.T) {
 	s.must(s.drain(relay.Wrap(relay.PublisherFunc(c.Publish), passOn), ""))
 	s.must(outboxtest.Drain(t.Context(), outboxtest.New(t, outbox.Config{}), c)) // as in TestHiddenConsumer
 	s.refused(s.drain(relay.Wrap(plainBroker{}, passOn), ""))
+}
+
+// The other relay runs while the consumer still checks its database.
+func TestStartingConsumerAdmitsNoOtherRelay(t *testing.T) {
+	t.Parallel()
+	s := newServed(t)
+	s.must(s.instance().Run(t.Context()))
+
+	stray := sync.OnceValue(func() error { return s.drain(plainBroker{}, "") })
+	db := sqlhook.Open(s.box.DB(), sqlhook.Hooks{Before: func(sqlhook.Statement) error {
+		_ = stray()
+		return nil
+	}})
+	defer db.Close()
+	box, err := outbox.New(db, s.box.Dialect(), outbox.Config{})
+	s.must(err)
+	starting := served{s.fixture, box, s.name}
+	s.must(starting.instance().Run(t.Context()))
+	s.refused(stray())
 }
 
 func TestTakeOver(t *testing.T) {

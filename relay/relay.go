@@ -170,6 +170,9 @@ func (r *Relay) Run(ctx context.Context) error {
 	if r.ran.Swap(true) {
 		return fmt.Errorf("relay: %w: Run was called before: make another relay", outbox.ErrInvalid)
 	}
+	if r.consumer != nil {
+		r.consumer.Seen() // or other relays of this process would be admitted during the check
+	}
 	failed := func(err error) { r.observe(Erred{Op: "check", Err: err}) }
 	if err := startup.Try(ctx, r.cfg.WaitForDatabase, r.outbox.Dialect(), r.check, failed); err != nil {
 		if ctx.Err() != nil {

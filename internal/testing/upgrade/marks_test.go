@@ -34,6 +34,8 @@ func testMarks(t *testing.T, source, command string) {
 		current, err := outbox.New(db, e.dialect, outbox.Config{})
 		must(t, err)
 
+		// A consumer that does not run yet admits the relays of its process by name, and the engines run side by side.
+		name := "billing-" + uuid.NewString()
 		handled, edited, later, recovered := uuid.New(), uuid.New(), uuid.New(), uuid.New()
 		enqueue := func(id uuid.UUID, fields string) {
 			released.run(t, fmt.Sprintf(`{"id":%q,"topic":"t","type":"y",%s}`, id, fields), "enqueue")
@@ -42,7 +44,7 @@ func testMarks(t *testing.T, source, command string) {
 		enqueue(edited, `"key":"k","data":"not a number"`)
 		enqueue(recovered, `"key":"k","data":2`)
 		enqueue(later, `"data":3,"available_in":"24h"`)
-		program{billing, dsn}.run(t, "", "consume")
+		program{billing, dsn}.run(t, "", name)
 		released.run(t, "", "discard", "--id", later.String(), "--id", recovered.String())
 		released.run(t, "1", "requeue", "--id", edited.String(), "--payload-file", "-", "--reason", "a typo")
 		released.run(t, "", "replay", "--id", recovered.String(), "--new-ids")
@@ -54,14 +56,14 @@ func testMarks(t *testing.T, source, command string) {
 			t.Errorf("Find returned %+v, %v, want one message that is marked as recovered", found, err)
 		}
 		s.undoesOnly(later)
-		s.refusesRelays("billing")
+		s.refusesRelays(name)
 		// The inbox drops the replay of the handled message.
-		if got, want := s.handle("billing"), []string{"1, edited: true", "2, edited: false"}; !slices.Equal(got, want) {
+		if got, want := s.handle(name), []string{"1, edited: true", "2, edited: false"}; !slices.Equal(got, want) {
 			t.Errorf("the handler got %q, want %q", got, want)
 		}
 		// After a rollback, the release accepts the mark that the current consumer has left.
-		released.refuses(t, "", "billing", "relay", "--publish", "discard:", "--until-empty")
-		program{billing, dsn}.run(t, "", "consume")
+		released.refuses(t, "", name, "relay", "--publish", "discard:", "--until-empty")
+		program{billing, dsn}.run(t, "", name)
 	})
 }
 
@@ -83,10 +85,14 @@ func (s *site) undoesOnly(id uuid.UUID) {
 // refusesRelays checks that a relay without handlers keeps out of the named consumer's outbox.
 func (s *site) refusesRelays(name string) {
 	s.t.Helper()
-	r, err := relay.New(s.Outbox, new(outboxtest.Publisher), relay.Config{UntilEmpty: true})
+	broker := new(outboxtest.Publisher)
+	r, err := relay.New(s.Outbox, broker, relay.Config{UntilEmpty: true})
 	s.ok(err)
 	if err := r.Run(s.t.Context()); err == nil || !strings.Contains(err.Error(), name) {
 		s.t.Errorf("a relay without handlers returned %v, want an error that names %s", err, name)
+	}
+	if taken := len(broker.Messages()); taken > 0 {
+		s.t.Errorf("the relay published %d messages before it was refused", taken)
 	}
 }
 

@@ -1,4 +1,5 @@
 // Billing is a consumer that the tests build against a release. It handles the messages in OUTBOX_DSN, and exits.
+// Its argument is the consumer's name.
 package main
 
 import (
@@ -22,7 +23,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	c, err := consumer.New(box, consumer.Config{Name: "billing", Relay: relay.Config{UntilEmpty: true}})
+	c, err := consumer.New(box, consumer.Config{Name: os.Args[1], Relay: relay.Config{UntilEmpty: true}})
 	if err != nil {
 		log.Fatal(err)
 	}
