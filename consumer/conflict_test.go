@@ -3,7 +3,6 @@ package consumer_test
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -11,30 +10,12 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/deadlock"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 )
-
-var errDeadlock = errors.New("deadlock")
-
-// deadlocking is an engine with many writers, for which errDeadlock is a conflict.
-type deadlocking struct{ dialect.Dialect }
-
-func (d deadlocking) Capabilities() dialect.Capabilities {
-	c := d.Dialect.Capabilities()
-	c.SingleWriter = false
-	return c
-}
-
-func (d deadlocking) Classify(err error) dialect.Class {
-	if errors.Is(err, errDeadlock) {
-		return dialect.Conflict
-	}
-	return d.Dialect.Classify(err)
-}
 
 func TestWhichTransactionsRunAgainAfterAConflict(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -47,7 +28,7 @@ func TestWhichTransactionsRunAgainAfterAConflict(t *testing.T) {
 		"slow batch": {takes: time.Second, verdict: "conflict", sizes: "[2]"},
 	} {
 		inBubble(t, name, func(t *testing.T) {
-			f := newHookedFixture(t, deadlocking{sqlite.New()}, sqlhook.Hooks{}, consumer.Config{})
+			f := newHookedFixture(t, deadlock.Allow(sqlite.New()), sqlhook.Hooks{}, consumer.Config{})
 			handle := f.batches
 			if c.shared {
 				handle = f.singles
@@ -59,7 +40,7 @@ func TestWhichTransactionsRunAgainAfterAConflict(t *testing.T) {
 					return nil
 				}
 				time.Sleep(c.takes)
-				return errDeadlock
+				return deadlock.Err
 			})
 			f.wantVerdict(exports(1, 2), c.verdict)
 			f.want("k", c.effects)
@@ -72,12 +53,12 @@ func TestWhichTransactionsRunAgainAfterAConflict(t *testing.T) {
 
 func TestSlowConflictRollsOtherBatchesBack(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		f := newHookedFixture(t, deadlocking{sqlite.New()}, sqlhook.Hooks{}, consumer.Config{})
-		deadlock := func(context.Context, *sql.DB, *sql.TxOptions) (*sql.Tx, outbox.Tx, error) {
+		f := newHookedFixture(t, deadlock.Allow(sqlite.New()), sqlhook.Hooks{}, consumer.Config{})
+		begin := func(context.Context, *sql.DB, *sql.TxOptions) (*sql.Tx, outbox.Tx, error) {
 			time.Sleep(time.Second)
-			return nil, nil, errDeadlock
+			return nil, nil, deadlock.Err
 		}
-		consumer.HandleBatchWith(f.Consumer, deadlock, stepped, func(context.Context, *sql.Tx, []int64) error { return nil })
+		consumer.HandleBatchWith(f.Consumer, begin, stepped, func(context.Context, *sql.Tx, []int64) error { return nil })
 		f.batches(consumer.Settings{}, func(ctx context.Context, _ relay.Message) error {
 			f.wantVerdict(steps("victim", 1, 2), "conflict")
 			return ctx.Err()

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
+	"github.com/outbox-suite/outbox/internal/testing/deadlock"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 )
@@ -166,11 +167,11 @@ func TestUnansweredCommitOfARevisionRunsAgain(t *testing.T) {
 func TestRivalsRecordIsNoEarlyCommit(t *testing.T) {
 	var f *fixture
 	var failsCommit, rivalRuns atomic.Bool
-	f = newHookedFixture(t, deadlocking{sqlite.New()}, sqlhook.Hooks{Before: func(s sqlhook.Statement) error {
+	f = newHookedFixture(t, deadlock.Allow(sqlite.New()), sqlhook.Hooks{Before: func(s sqlhook.Statement) error {
 		switch {
 		case s.Kind == "commit" && failsCommit.Swap(false):
 			rivalRuns.Store(true)
-			return errDeadlock
+			return deadlock.Err
 		case s.Kind == "begin" && rivalRuns.Swap(false):
 			f.wantVerdict(exports(1), "done")
 		}

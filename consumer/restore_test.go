@@ -140,18 +140,27 @@ type unusedSource struct{ receive.Source }
 
 // A message that is gone with its receipt was not enqueued by a producer. It comes again, at the same seq.
 func TestRestoreKillsNoIgnoredMessage(t *testing.T) {
-	f := newFixture(t, consumer.Config{Source: unusedSource{}})
-	f.Ignore("other")
-	messages := steps("k", 1, 2)
-	messages[0].Type = "other"
-	f.backUp()
-	f.around(1, func() {
-		_, err := f.Outbox().DB().ExecContext(t.Context(), "DELETE FROM copy_outbox_lane; INSERT INTO copy_outbox_lane SELECT * FROM outbox_lane")
-		f.must(err)
-		f.restore()
-	}, func() { f.arrive(messages...) })
-	f.deliver("", messages...)
-	f.want("k", "2")
+	for _, marked := range []bool{true, false} { // older releases stored no mark
+		t.Run(fmt.Sprint("marked=", marked), func(t *testing.T) {
+			f := newFixture(t, consumer.Config{Source: unusedSource{}})
+			f.Ignore("other")
+			messages := steps("k", 1, 2)
+			messages[0].Type = "other"
+			f.backUp()
+			f.around(1, func() {
+				_, err := f.Outbox().DB().ExecContext(t.Context(), "DELETE FROM copy_outbox_lane; INSERT INTO copy_outbox_lane SELECT * FROM outbox_lane")
+				f.must(err)
+				f.restore()
+			}, func() { f.arrive(messages...) })
+			f.arrive(messages...)
+			if !marked {
+				_, err := f.Outbox().DB().ExecContext(t.Context(), "UPDATE outbox SET headers = '{}'")
+				f.must(err)
+			}
+			f.deliver("")
+			f.want("k", "2")
+		})
+	}
 }
 
 func TestRestoreKeepsTheReceipt(t *testing.T) {

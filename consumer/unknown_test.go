@@ -65,3 +65,12 @@ func TestSkipsAreLogged(t *testing.T) {
 		t.Errorf("want a line about the new type, and none about the ignored one:\n%s", got)
 	}
 }
+
+// Older releases stored messages without the outbox's mark, so only the inbox shows that they were received.
+// Here, an instance that knows the type has handled the message, and has dropped its receipt.
+func TestUnmarkedMessageWasHandledElsewhere(t *testing.T) {
+	f := newFixture(t, consumer.Config{Source: unusedSource{}})
+	f.wantVerdict(steps("k", 1), "done")
+	f.wantVerdict(exports(1), "done") // the same id, with a type that has no handler
+	f.wantVerdict(exports(2), "dead")
+}

@@ -1,46 +1,39 @@
 package receive_test
 
 import (
-	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
+	"github.com/outbox-suite/outbox/internal/testing/deadlock"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 )
 
-var errDeadlock = errors.New("deadlock")
-
-// deadlocking is an engine for which errDeadlock is a conflict.
-type deadlocking struct{ dialect.Dialect }
-
-func (d deadlocking) Classify(err error) dialect.Class {
-	if errors.Is(err, errDeadlock) {
-		return dialect.Conflict
-	}
-	return d.Dialect.Classify(err)
-}
-
-func TestBatchAndPositionSurviveAConflict(t *testing.T) {
+// startHooked starts a receiver that calls before ahead of each statement. That may return [deadlock.Err].
+func startHooked(t *testing.T, before func(sqlhook.Statement) error) *fixture {
+	t.Helper()
 	plain := outboxtest.New(t, outbox.Config{})
-	var armed atomic.Bool
-	db := sqlhook.Open(plain.DB(), sqlhook.Hooks{Before: func(s sqlhook.Statement) error {
-		records := strings.Contains(s.SQL, "INSERT") && strings.Contains(s.SQL, "outbox_inbox")
-		if records && armed.Swap(false) {
-			return errDeadlock
-		}
-		return nil
-	}})
+	db := sqlhook.Open(plain.DB(), sqlhook.Hooks{Before: before})
 	t.Cleanup(func() { db.Close() })
-	o, err := outbox.New(db, deadlocking{plain.Dialect()}, outbox.Config{})
+	o, err := outbox.New(db, deadlock.Allow(plain.Dialect()), outbox.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := startOn(t, o, receive.Config{})
+	return startOn(t, o, receive.Config{})
+}
+
+func TestBatchAndPositionSurviveAConflict(t *testing.T) {
+	var armed atomic.Bool
+	f := startHooked(t, func(s sqlhook.Statement) error {
+		records := strings.Contains(s.SQL, "INSERT") && strings.Contains(s.SQL, "outbox_inbox")
+		if records && armed.Swap(false) {
+			return deadlock.Err
+		}
+		return nil
+	})
 	f.must(f.move("", "0"))
 	armed.Store(true)
 	f.must(f.advance(0, 2))

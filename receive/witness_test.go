@@ -2,13 +2,17 @@ package receive_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -104,6 +108,38 @@ func TestKeptCommitsRaiseNoAlarm(t *testing.T) {
 				time.Sleep(time.Minute)
 				if losses := f.losses(); len(losses) > 0 {
 					t.Errorf("got the losses %+v", losses)
+				}
+			})
+		})
+	}
+}
+
+// A check reads the inbox again before it reports a loss.
+func TestSecondReadOfTheInbox(t *testing.T) {
+	for name, c := range map[string]struct {
+		before func(redeliver func()) error
+		losses int
+	}{
+		"finds a redelivery": {func(redeliver func()) error { redeliver(); return nil }, 0},
+		"fails":              {func(func()) error { return errors.New("no answer") }, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				var redeliver atomic.Pointer[func()]
+				var reads atomic.Int32
+				f := startHooked(t, func(s sqlhook.Statement) error {
+					readsReceipt := s.Kind == "query" && strings.Contains(fmt.Sprint(s.Args), reserved.Receipts)
+					if readsReceipt && redeliver.Load() != nil && reads.Add(1) == 2 {
+						return c.before(*redeliver.Load())
+					}
+					return nil
+				})
+				f.store(step(t, "k", 1))
+				redeliver.Store(new(f.backUp()))
+				f.exec("DELETE FROM outbox_inbox; DELETE FROM outbox")
+				time.Sleep(time.Minute)
+				if got := len(f.losses()); got != c.losses {
+					t.Errorf("got %d losses, want %d", got, c.losses)
 				}
 			})
 		})

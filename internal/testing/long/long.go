@@ -90,6 +90,12 @@ func NightlyScenarios(t *testing.T, why string, names ...string) {
 	scenario.Before(t, names, func(t *testing.T) { Nightly(t, why) })
 }
 
+// ReleaseScenarios is [Release] for scenarios of a suite. Use it like [NightlyScenarios].
+func ReleaseScenarios(t *testing.T, why string, names ...string) {
+	t.Helper()
+	scenario.Before(t, names, func(t *testing.T) { Release(t, why) })
+}
+
 // Size returns full with OUTBOX_FULL=1, and usual otherwise.
 func Size(full, usual int) int {
 	if Full() {
