@@ -50,7 +50,7 @@ func (s *shop) produce() (stop func()) {
 				select {
 				case <-stopped:
 					return
-				case <-time.After(60 * time.Millisecond):
+				case <-time.After(s.pause()):
 				}
 				if err := s.box.InTx(context.Background(), nil, change); err != nil && !errors.Is(err, errRollback) {
 					s.t.Errorf("produce: %v", err)
@@ -62,6 +62,14 @@ func (s *shop) produce() (stop func()) {
 	stop = sync.OnceFunc(func() { close(stopped); running.Wait() })
 	s.t.Cleanup(stop)
 	return stop
+}
+
+// pause returns a producer's time between transactions. While the test waits for Kafka Connect, a full load would only slow that down.
+func (s *shop) pause() time.Duration {
+	if s.hurry.Load() {
+		return 60 * time.Millisecond
+	}
+	return 600 * time.Millisecond
 }
 
 // change takes one to three steps on an account.
@@ -114,6 +122,8 @@ func (s *shop) committed() int { return s.count("SELECT sum(n) FROM accounts") }
 // flow waits until the producers have committed a good many more steps.
 func (s *shop) flow() {
 	s.t.Helper()
+	s.hurry.Store(true)
+	defer s.hurry.Store(false)
 	want := s.committed() + 200
 	s.await("more steps", func() bool { return s.committed() >= want })
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/uuid"
@@ -42,6 +43,7 @@ type shop struct {
 	records map[uuid.UUID][]*kgo.Record
 	worker  *worker
 	config  map[string]string
+	hurry   atomic.Bool // the test waits for the producers
 }
 
 // newShop follows the page up to the connector's creation.
