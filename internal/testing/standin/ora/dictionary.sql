@@ -121,11 +121,15 @@ FROM all_tables t JOIN pg_index i ON i.indrelid = t.oid;
 
 CREATE VIEW all_ind_partitions AS SELECT owner AS index_owner, index_name, logging FROM all_indexes WHERE false;
 
+-- Foreign keys have their own branch, so that a search by r_owner reads only their tables. The offset fixes the join order.
 CREATE VIEW all_constraints AS
-SELECT t.owner, t.table_name, k.conname AS constraint_name, 'ENABLED' AS status, pg_get_expr(k.conbin, t.oid) AS search_condition_vc,
-    (SELECT owner FROM all_tables WHERE k.contype = 'f' AND oid = k.confrelid) AS r_owner,
-    (SELECT relname FROM pg_class WHERE k.contype = 'f' AND oid = k.conindid) AS r_constraint_name
-FROM all_tables t JOIN pg_constraint k ON k.conrelid = t.oid;
+SELECT t.owner, t.table_name, k.conname AS constraint_name, 'ENABLED' AS status, NULL AS search_condition_vc,
+    (SELECT owner FROM all_tables WHERE oid = k.confrelid) AS r_owner,
+    (SELECT relname FROM pg_class WHERE oid = k.conindid) AS r_constraint_name
+FROM pg_constraint k, LATERAL (SELECT owner, table_name FROM all_tables WHERE oid = k.conrelid OFFSET 0) t WHERE k.contype = 'f'
+UNION ALL
+SELECT t.owner, t.table_name, k.conname, 'ENABLED', pg_get_expr(k.conbin, t.oid), NULL, NULL
+FROM all_tables t JOIN pg_constraint k ON k.conrelid = t.oid AND k.contype <> 'f';
 
 CREATE VIEW all_policies AS
 SELECT t.owner AS object_owner, t.table_name AS object_name, p.polname AS policy_name, 'YES' AS enable, 'YES' AS sel, 'YES' AS upd, 'YES' AS del

@@ -123,8 +123,10 @@ CREATE VIEW sys.indexes AS
     SELECT indrelid AS object_id, relname AS name, 1 AS allow_row_locks, 0 AS is_disabled FROM pg_index JOIN pg_class c ON c.oid = indexrelid;
 CREATE VIEW sys.check_constraints AS
     SELECT conrelid AS parent_object_id, conname AS name, pg_get_constraintdef(oid) AS definition FROM pg_constraint WHERE contype = 'c';
+-- No index covers confrelid, so this finds a foreign key by its trigger on deletes (type 9).
 CREATE VIEW sys.foreign_keys AS
-    SELECT confrelid AS referenced_object_id, conname AS name, 0 AS is_disabled FROM pg_constraint WHERE contype = 'f';
+    SELECT tgrelid AS referenced_object_id, (SELECT conname FROM pg_constraint WHERE oid = tgconstraint) AS name, 0 AS is_disabled
+    FROM pg_trigger WHERE tgisinternal AND tgtype = 9;
 CREATE VIEW sys.security_policies AS SELECT oid AS object_id, polname AS name, 1 AS is_enabled FROM pg_policy;
 CREATE VIEW sys.security_predicates AS SELECT oid AS object_id, polrelid AS target_object_id, 0 AS predicate_type FROM pg_policy;
 
