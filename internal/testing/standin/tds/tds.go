@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -332,12 +333,17 @@ func (w *reply) sendAs(conn io.Writer, kind byte) error {
 	return err
 }
 
+// fromUTF16 copies the leading ASCII, which is most text, and decodes the rest.
 func fromUTF16(b []byte) string {
+	ascii := make([]byte, 0, len(b)/2)
+	for ; len(b) > 1 && le.Uint16(b) < utf8.RuneSelf; b = b[2:] {
+		ascii = append(ascii, b[0])
+	}
 	units := make([]uint16, len(b)/2)
 	for i := range units {
 		units[i] = le.Uint16(b[2*i:])
 	}
-	return string(utf16.Decode(units))
+	return string(ascii) + string(utf16.Decode(units))
 }
 
 func toUTF16(s string) (b []byte) {
