@@ -20,7 +20,8 @@ const timeout = time.Minute
 type conn struct {
 	pg       *pgconn.PgConn
 	executed func(string)
-	inTx     bool // statements do not commit
+	inTx     bool              // statements do not commit
+	prepared map[string]string // the names of PostgreSQL's statements, by text and argument types
 	session
 }
 
@@ -172,19 +173,19 @@ func (c *conn) atomically(ctx context.Context, s statement, list []params) ([]*p
 		before = append(before, "SELECT set_config('standin.weight', weight("+args+")::text, true)")
 		after = append([]string{"CALL serialize(" + args + ")"}, after...)
 	}
-	var batch pgconn.Batch
+	b := c.newBatch(ctx)
 	for _, text := range before {
-		batch.ExecParams(text, nil, nil, nil, nil)
+		b.add(text, params{})
 	}
 	for _, p := range list {
 		for text := range strings.SplitSeq(s.text, nextWrite) {
-			batch.ExecParams(text, p.values, p.oids, p.formats, nil)
+			b.add(text, p)
 		}
 	}
 	for _, text := range after {
-		batch.ExecParams(text, nil, nil, nil, nil)
+		b.add(text, params{})
 	}
-	results, err := c.pg.ExecBatch(ctx, &batch).ReadAll()
+	results, err := b.run()
 	if err != nil {
 		if c.pg.TxStatus() == 'E' && c.send(ctx, "ROLLBACK TO s; RELEASE s") != nil {
 			_ = c.pg.Close(ctx)

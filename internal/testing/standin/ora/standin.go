@@ -94,5 +94,5 @@ func (c Connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, oracleError(err)
 	}
-	return &conn{pg: pg, executed: c.Executed}, nil
+	return &conn{pg: pg, executed: c.Executed, prepared: make(map[string]string)}, nil
 }
