@@ -16,7 +16,7 @@ TESTS = $(patsubst ./test/%,./%,$(filter ./test/%,$(PACKAGES)))
 go = status=0; $(if $(PRODUCT),go $1 $2 $(PRODUCT) || status=1;) $(if $(TESTS),go $1 -C test $2 $(TESTS) || status=1;) exit $$status
 
 test: ## the short tests, without a database server
-	export OUTBOX_TEST_CONTAINERS=off OUTBOX_TEST_POSTGRES_DSN=; $(call go,test)
+	export OUTBOX_TEST_CONTAINERS=off $(patsubst %,%=,$(filter OUTBOX_TEST_%_DSN,$(.VARIABLES))); $(call go,test)
 
 LONG ?= 1
 # SQLite's translated C is not instrumented: that makes it many times slower.
