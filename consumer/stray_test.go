@@ -149,6 +149,20 @@ func TestTakeOver(t *testing.T) {
 	}
 }
 
+func TestReplayRecoversWhatATakeoverPublished(t *testing.T) {
+	f := newFixture(t, consumer.Config{Source: unusedSource{}})
+	f.deliver("", steps("k", 1)...)
+	f.arrive(steps("k", 2)...)
+	f.must(outboxtest.Drain(t.Context(), f.Outbox(), plainBroker{})) // it takes over
+	f.deliver("", steps("k", 3)...)
+	f.want("k", "1 3")
+
+	_, err := f.Outbox().Replay(t.Context(), outbox.Filter{All: true}, 0)
+	f.must(err)
+	f.deliver("")
+	f.want("k", "1 3 2")
+}
+
 // Even a relay that may take over gives way to handlers that come later.
 func TestRunningRelayIsRefused(t *testing.T) {
 	t.Parallel()
