@@ -43,6 +43,8 @@ func (a *app) reportLeftovers(ctx context.Context, before []string) {
 		open := a.wire.opened.Load() - a.wire.closed.Load()
 		return a.db.Stats().InUse == 0 && open <= int64(a.idle())
 	})
+	report("limit of the pool", a.db.Stats().MaxOpenConnections)
+	a.db.SetMaxOpenConns(0) // a pgxpool may have more sessions than this limit, and the loop holds them all
 	queries := sessionQueries[a.dialect.Name()]
 	var settings []string
 	locked := false
@@ -58,7 +60,6 @@ func (a *app) reportLeftovers(ctx context.Context, before []string) {
 	slices.Sort(settings)
 	report("settings left", slices.Compact(settings))
 	report("locks left", locked)
-	report("limit of the pool", a.db.Stats().MaxOpenConnections)
 }
 
 // reportSessions reports how many sessions the pool has opened. With a relay, that depends on timing.
