@@ -123,6 +123,7 @@ func commandLines(t *testing.T, source string) (lines [][]string) {
 var placeholders = map[string]string{
 	"ID": deadID, "KEY": "alice", "NAME": "orders", "CONSUMER": "billing", "TEXT": "unknown", "COMMAND": "status",
 	"ENGINE": "postgres", "N": "3", "TIME": "24h", "RETENTION": "24h", "$deploy": "24h",
+	"10m": "24h", // a slow run could outlast --since 10m
 }
 
 // split returns a line's words up to its first redirection, pipe or comment. No shell ever sees the line.
