@@ -5,6 +5,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -33,15 +34,31 @@ func dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	return shutdownConn{conn.(*net.TCPConn)}, nil
 }
 
+// An untimedConn ignores the client's timeouts, so that a slow machine fails no test.
+// The network scenarios of the suites test the timeouts.
+type untimedConn struct{ shutdownConn }
+
+func (untimedConn) SetReadDeadline(time.Time) error  { return nil }
+func (untimedConn) SetWriteDeadline(time.Time) error { return nil }
+
+// dialUntimed returns an untimedConn.
+func dialUntimed(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := dial(context.WithoutCancel(ctx), network, addr)
+	if err != nil {
+		return nil, err
+	}
+	return untimedConn{conn.(shutdownConn)}, nil
+}
+
 func TestStoppedSourceTakesNothing(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	dialAndCopy := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := dial(ctx, network, addr)
+		conn, err := dialUntimed(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
-		inherited, err := conn.(shutdownConn).File()
+		inherited, err := conn.(untimedConn).File()
 		t.Cleanup(func() { _ = inherited.Close() })
 		return conn, err
 	}

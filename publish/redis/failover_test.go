@@ -64,7 +64,7 @@ func TestCluster(t *testing.T) {
 	low, high, replica := newCluster(t)
 	lowID, highID := low.must(t, "cluster", "myid"), high.must(t, "cluster", "myid")
 	join := func(c redis.Config) *redis.Publisher {
-		p, err := redis.ConnectCluster(&goredis.ClusterOptions{Addrs: []string{low.address()}, Password: password}, c)
+		p, err := redis.ConnectCluster(&goredis.ClusterOptions{Addrs: []string{low.address()}, Password: password, Dialer: dialUntimed}, c)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +116,7 @@ func TestSentinel(t *testing.T) {
 	sentinel := newSentinel(t, master)
 	watch := func(name string) *redis.Publisher {
 		p, err := redis.ConnectSentinel(&goredis.FailoverOptions{
-			MasterName: name, SentinelAddrs: []string{sentinel.address()}, SentinelPassword: password, Password: password,
+			MasterName: name, SentinelAddrs: []string{sentinel.address()}, SentinelPassword: password, Password: password, Dialer: dialUntimed,
 		}, redis.Config{MissingGrace: -1})
 		if err != nil {
 			t.Fatal(err)
@@ -148,7 +148,7 @@ func TestRefusingConnectionIsReplaced(t *testing.T) {
 		var named atomic.Pointer[broker]
 		named.Store(old)
 		dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, named.Load().address())
+			return dialUntimed(ctx, network, named.Load().address())
 		}
 		p, err := redis.Connect(&goredis.Options{Addr: old.address(), Password: password, Dialer: dial}, redis.Config{})
 		if err != nil {

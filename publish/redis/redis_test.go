@@ -27,6 +27,11 @@ func open(addr string, c redis.Config) (relay.Publisher, error) {
 	return redis.Connect(&goredis.Options{Addr: addr, Password: password}, c)
 }
 
+// open returns a publisher whose connections never time out.
+func (b *broker) open(c redis.Config) (relay.Publisher, error) {
+	return redis.Connect(&goredis.Options{Addr: b.address(), Password: password, Dialer: dialUntimed}, c)
+}
+
 func TestPublisher(t *testing.T) {
 	long.Slow(t, "runs the publishers' suite")
 	t.Parallel()
@@ -36,7 +41,7 @@ func TestPublisher(t *testing.T) {
 		return b.command("xgroup", "create", topic, "group", "$", "mkstream")
 	}
 	target := publishtest.Target{
-		New: func(context.Context) (relay.Publisher, error) { return open(b.address(), cfg) },
+		New: func(context.Context) (relay.Publisher, error) { return b.open(cfg) },
 		Topic: func(ctx context.Context) (string, error) {
 			topic := newTopic()
 			return topic, create(topic)(ctx)
@@ -62,7 +67,7 @@ func TestPublisher(t *testing.T) {
 				secret.Store(uuid.NewString())
 				return b.do(ctx, "acl", "setuser", "rotating", "on", "~*", "+xadd", ">"+secret.Load().(string))
 			}
-			p, err := redis.Connect(&goredis.Options{Addr: b.address(), CredentialsProvider: func() (string, string) { return "rotating", secret.Load().(string) }}, cfg)
+			p, err := redis.Connect(&goredis.Options{Addr: b.address(), Dialer: dialUntimed, CredentialsProvider: func() (string, string) { return "rotating", secret.Load().(string) }}, cfg)
 			return p, b.command("acl", "deluser", "rotating"), renew, errors.Join(err, renew(ctx))
 		},
 		KeepsNil: true, Secret: password,
@@ -88,7 +93,7 @@ func deliver(t *testing.T, p relay.Publisher, m relay.Message) {
 
 func connect(t *testing.T, b *broker, c redis.Config) relay.Publisher {
 	t.Helper()
-	p, err := open(b.address(), c)
+	p, err := b.open(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +125,7 @@ func TestRefusals(t *testing.T) {
 	if err := suite.Publish(t, p, message(topic))[0]; !relay.IsBackpressure(err) || !strings.Contains(err.Error(), "OOM") {
 		t.Errorf("a server that is full: %v, want backpressure", err)
 	}
-	wrong, err := redis.Connect(&goredis.Options{Addr: b.address(), Password: "sesame"}, redis.Config{})
+	wrong, err := redis.Connect(&goredis.Options{Addr: b.address(), Password: "sesame", Dialer: dialUntimed}, redis.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -192,7 +197,7 @@ func TestReplicas(t *testing.T) {
 
 func TestDeduplicate(t *testing.T) {
 	t.Parallel()
-	b := launch(t, recent(t), "")
+	b := launch(t, recent(t), "stream-idmp-duration 3600") // by default, Redis forgets an id after 100 seconds
 	topic := newTopic()
 	ms := make([]relay.Message, 1000) // more ids than Redis remembers per IDMP producer
 	for i := range ms {
@@ -202,9 +207,6 @@ func TestDeduplicate(t *testing.T) {
 		t.Helper()
 		err := errors.Join(suite.Publish(t, connect(t, b, c), ms...)...)
 		got, _ := strconv.Atoi(b.must(t, "xlen", topic))
-		if c.NoDeduplicate {
-			got = min(got, want) // allow extra entries: a call is repeated after a stall
-		}
 		if err != nil || got != want {
 			t.Fatalf("%s: %d entries (%v), want %d", what, got, err, want)
 		}

@@ -9,12 +9,12 @@ import (
 	"path/filepath"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/proctest"
 	"github.com/outbox-suite/outbox/publish/publishtest"
@@ -72,7 +72,10 @@ func (b *broker) address() string { return fmt.Sprintf("127.0.0.1:%d", b.port) }
 
 // client returns the test's own client.
 func (b *broker) client() *goredis.Client {
-	return goredis.NewClient(&goredis.Options{Addr: b.address(), Password: password, DisableIdentity: true, Protocol: 2, ReadTimeout: time.Minute})
+	return goredis.NewClient(&goredis.Options{
+		Addr: b.address(), Password: password, DisableIdentity: true, Protocol: 2,
+		DialTimeout: await.Patience, ReadTimeout: await.Patience,
+	})
 }
 
 func (b *broker) do(ctx context.Context, args ...any) error {

@@ -37,16 +37,16 @@ func TestSourceOnRedis8(t *testing.T) {
 }
 
 func sourceTarget(b *broker) sourcetest.Target {
-	source := func(_ context.Context, addr, topic string) (receive.Source, error) {
+	proxied := func(_ context.Context, addr, topic string) (receive.Source, error) {
 		return redis.NewSource(&goredis.Options{Addr: addr, Password: password, Dialer: dial}, redis.SourceConfig{Streams: []string{topic}})
 	}
 	return sourcetest.Target{
 		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
-		New: func(ctx context.Context, topic string) (receive.Source, error) {
-			return source(ctx, b.address(), topic)
+		New: func(_ context.Context, topic string) (receive.Source, error) {
+			return redis.NewSource(&goredis.Options{Addr: b.address(), Password: password, Dialer: dialUntimed}, redis.SourceConfig{Streams: []string{topic}})
 		},
 		Topic:     func(context.Context) (string, error) { return newTopic(), nil },
-		Publisher: func(context.Context) (relay.Publisher, error) { return open(b.address(), redis.Config{}) },
+		Publisher: func(context.Context) (relay.Publisher, error) { return b.open(redis.Config{}) },
 		Send: func(ctx context.Context, topic string, headers map[string]string, body []byte) error {
 			args := []any{"xadd", topic, "0-*", "data", body} // a new stream uses these ids again
 			for name, value := range headers {
@@ -59,10 +59,10 @@ func sourceTarget(b *broker) sourcetest.Target {
 			return b.do(ctx, args...)
 		},
 		Recreate: func(ctx context.Context, topic string) error { return b.do(ctx, "del", topic) },
-		Network:  &sourcetest.Network{Address: b.address(), New: source},
+		Network:  &sourcetest.Network{Address: b.address(), New: proxied},
 		Kill:     b.Kill, Start: b.Start,
-		Secret: password,
-		Trim:   func(ctx context.Context, topic string) error { return b.do(ctx, "xtrim", topic, "maxlen", 1) },
+		Secret: password, Patience: await.Patience,
+		Trim: func(ctx context.Context, topic string) error { return b.do(ctx, "xtrim", topic, "maxlen", 1) },
 		Forget: func(ctx context.Context, topic string) error {
 			return b.do(ctx, "xgroup", "destroy", topic, strings.ReplaceAll(topic, ":", "-"))
 		},
@@ -101,7 +101,7 @@ func (b *broker) awaitAcks(t *testing.T) {
 
 func (b *broker) source(t *testing.T, user string, streams ...string) *redis.Source {
 	t.Helper()
-	source, err := redis.NewSource(&goredis.Options{Addr: b.address(), Username: user, Password: password, PoolSize: 1, Dialer: dial}, redis.SourceConfig{Streams: streams})
+	source, err := redis.NewSource(&goredis.Options{Addr: b.address(), Username: user, Password: password, PoolSize: 1, Dialer: dialUntimed}, redis.SourceConfig{Streams: streams})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func TestSourceAfterARollback(t *testing.T) {
 	b.add(t, orders, 1, 6, 0)
 	b.take(t, 5)
 	source, err := redis.NewClusterSource(&goredis.ClusterOptions{ // only a cluster's options let a test add a hook
-		Addrs: []string{b.address()}, Password: password,
+		Addrs: []string{b.address()}, Password: password, Dialer: dialUntimed,
 		ClusterSlots: func(context.Context) ([]goredis.ClusterSlot, error) {
 			return []goredis.ClusterSlot{{End: 16383, Nodes: []goredis.ClusterNode{{Addr: b.address()}}}}, nil
 		},
@@ -284,7 +284,7 @@ func TestSourceInACluster(t *testing.T) {
 		node.must(t, "acl", "setuser", "least", "on", ">"+password, "~*", "+xreadgroup", "+xpending", "+xrange", "+xack", "+xinfo|groups", "+xgroup|create", "+cluster|slots", "+asking")
 	}
 	source := func() *redis.Source {
-		source, err := redis.NewClusterSource(&goredis.ClusterOptions{Addrs: []string{low.address()}, Username: "least", Password: password, RouteRandomly: true},
+		source, err := redis.NewClusterSource(&goredis.ClusterOptions{Addrs: []string{low.address()}, Username: "least", Password: password, Dialer: dialUntimed, RouteRandomly: true},
 			redis.SourceConfig{Streams: []string{onLow, onHigh}})
 		if err != nil {
 			t.Fatal(err)
@@ -343,7 +343,7 @@ func TestSourceWithSentinel(t *testing.T) {
 	sentinel := newSentinel(t, master)
 	run := func(name string) *numbered.Sink {
 		source, err := redis.NewSentinelSource(&goredis.FailoverOptions{
-			MasterName: name, SentinelAddrs: []string{sentinel.address()}, SentinelPassword: password, Password: password,
+			MasterName: name, SentinelAddrs: []string{sentinel.address()}, SentinelPassword: password, Password: password, Dialer: dialUntimed,
 		}, redis.SourceConfig{Streams: []string{orders}})
 		if err != nil {
 			t.Fatal(err)

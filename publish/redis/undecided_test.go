@@ -135,6 +135,7 @@ func TestWorkerBesideAReceiver(t *testing.T) {
 		d.awaitNumber(5)
 		b.awaitAcks(t)
 		d.await("a second look", func() bool { return len(d.waiting) > 1 })
+		d.with(d.age)
 		b.atomically(t, "xadd orders 6 data 6", "xreadgroup group billing worker noack streams orders >", "xadd orders 7 data 7")
 		d.await("a wait, or the entries", func() (undecided bool) {
 			for _, p := range d.positions {
