@@ -340,7 +340,11 @@ func TestWrongPassword(t *testing.T) {
 	t.Parallel()
 	_, r := newCluster(t, kfake.NumBrokers(1), kfake.EnableSASL(), kfake.Superuser("PLAIN", user, password))
 	p := connect(t, r, kafka.Config{}, kgo.SASL(plain.Auth{User: user, Pass: "sesame"}.AsMechanism()))
-	err := suite.Publish(t, p, suite.Message("topic", "key"))[0]
+	var err error
+	await.True(t, "a call that does not time out", func() bool {
+		err = suite.Publish(t, p, suite.Message("topic", "key"))[0]
+		return !errors.Is(err, context.DeadlineExceeded)
+	})
 	if !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "another user or password") || strings.Contains(err.Error(), "sesame") {
 		t.Errorf("Publish = %v, want an Unavailable error about the login that hides the password", err)
 	}
