@@ -69,16 +69,6 @@ func startNodes(t *testing.T, program, account string) (nodes []*natstest.Server
 	return nodes, strings.Join(addresses, ",")
 }
 
-// eventually waits until try succeeds. Each try has a short timeout, since a server without a leader does not answer.
-func eventually(tb testing.TB, what string, try func(context.Context) error) {
-	tb.Helper()
-	await.NoError(tb, what, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-		defer cancel()
-		return try(ctx)
-	})
-}
-
 // answers waits until the leader of a topic's stream answers, without storing
 // anything.
 func answers(ctx context.Context, js jetstream.JetStream, topic string) error {
@@ -210,7 +200,7 @@ func TestAckWithoutSequence(t *testing.T) {
 		return nil
 	})
 	p := dial(t, nodes[leader], nats.Config{})
-	eventually(t, "a first message", func(ctx context.Context) error { return try(ctx, p, message(topic)) })
+	eventually(t, "a first message", func(ctx context.Context) error { return p.Publish(ctx, []relay.Message{message(topic)})[0] })
 	if found, _ := p.Probe(t.Context()); len(found.Warnings) != 1 || !strings.Contains(found.Warnings[0], "older than 2.11") {
 		t.Errorf("Probe warned %q, want one warning, about the server's version", found.Warnings)
 	}
@@ -235,7 +225,7 @@ func TestMappedSubject(t *testing.T) {
 	name := streamOf(stream(t, natstest.Connect(t, nodes[0].Address), jetstream.StreamConfig{Placement: &jetstream.Placement{Tags: []string{nodes[2].Name}}}))
 	m := message("alias." + name)
 	named := dial(t, nodes[0], nats.Config{Stream: name, MissingGrace: -1})
-	eventually(t, "a mapped message", func(ctx context.Context) error { return try(ctx, named, m) })
+	eventually(t, "a mapped message", func(ctx context.Context) error { return named.Publish(ctx, []relay.Message{m})[0] })
 	answer := func(p relay.Publisher, m relay.Message, text string) (err error) {
 		eventually(t, m.Topic, func(ctx context.Context) error {
 			if err = p.Publish(ctx, []relay.Message{m})[0]; relay.IsPermanent(err) {

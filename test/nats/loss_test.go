@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -88,8 +89,10 @@ func cutBack(ctx context.Context, b *natstest.Server, js jetstream.JetStream, st
 // junk sends n messages that the sink must never get.
 func (s *shop) junk(subject string, n int) {
 	for range n {
-		_, err := s.js.Publish(s.t.Context(), s.name+"."+subject, []byte("junk"))
-		s.must(err)
+		s.eventually("junk to be accepted", func(ctx context.Context) error {
+			_, err := s.js.Publish(ctx, s.name+"."+subject, []byte("junk"))
+			return err
+		})
 	}
 }
 
@@ -185,6 +188,12 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 			for _, n := range []int{1, 4, 20} {
 				s.send(n, 0)
 				s.awaitAll()
+			}
+			if m.untracked && s.pullTimedOut.Load() { // without a position, a new connection finds the loss again
+				same := func(a, b receive.Loss) bool {
+					return strings.Contains(a.Reason, passed) && strings.Contains(b.Reason, passed)
+				}
+				m.with(func() { m.losses = slices.CompactFunc(m.losses, same) })
 			}
 			s.wantLoss(m, 0, passed)
 		})
@@ -422,11 +431,8 @@ func TestSourceReportsTrims(t *testing.T) {
 		})
 	}
 	t.Run("IdleSubject", func(t *testing.T) {
-		var s *shop
-		var m *memory
-		// A consumer counts as present for 15 seconds. If the machine stalls for longer, begin again.
-		for began := (time.Time{}); time.Since(began) >= 15*time.Second; {
-			s, m, began = newShop(t, b.Address, jetstream.StreamConfig{}), newMemory(), time.Now()
+		whilePresent(t, b, jetstream.StreamConfig{}, func(s *shop, m *memory) bool {
+			began := time.Now()
 			s.catchUp(m, s.filtered(), 3)
 			stop := s.connect(m, s.filtered())
 			s.awaitPull()
@@ -436,11 +442,13 @@ func TestSourceReportsTrims(t *testing.T) {
 			s.awaitAll()
 			s.junk("other", 20)
 			s.trim(2)
+			stopping := time.Now()
 			stop()
-		}
-		s.junk("other", 1)
-		s.catchUp(m, s.filtered(), 1)
-		s.wantNoLoss(m)
+			stalled := time.Since(began) >= longestAbsence || time.Since(stopping) >= 2*time.Second // a stop gives up then
+			s.junk("other", 1)
+			s.catchUp(m, s.filtered(), 1)
+			return stalled
+		})
 	})
 	t.Run("YoungerThanMaxAge", func(t *testing.T) {
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{MaxAge: time.Hour}), newUntracked()

@@ -189,7 +189,7 @@ func (s memorySink) Warn(err error) { s.with(func() { s.warning = err }) }
 // awaitMemory waits until done, which runs under the memory's lock, reports true.
 func (s *shop) awaitMemory(m *memory, what string, done func() bool) {
 	s.t.Helper()
-	eventually(s.t, what, func(context.Context) (err error) {
+	s.eventually(what, func(context.Context) (err error) {
 		m.with(func() {
 			if !done() {
 				err = fmt.Errorf("the losses are %+v, and the last error is %w", m.losses, s.Seen().Err)

@@ -35,7 +35,7 @@ func TestPublisher(t *testing.T) {
 		return nats.Connect("nats://"+addr, nats.Config{MissingGrace: grace}, options...)
 	}
 	target := publishtest.Target{
-		New:   func(context.Context) (relay.Publisher, error) { return open(b.Address) },
+		New:   func(context.Context) (relay.Publisher, error) { return open(b.Address, natsgo.Timeout(await.Patience)) },
 		Topic: func(ctx context.Context) (string, error) { return newTopic(ctx, js, jetstream.StreamConfig{}) },
 		Consume: func(ctx context.Context, topic string) ([]publishtest.Received, error) {
 			return consume(ctx, js, topic)
@@ -93,7 +93,7 @@ func unlimited(js jetstream.JetStream, topic string) func(context.Context) error
 // dial returns a publisher that closes with the test.
 func dial(tb testing.TB, b *natstest.Server, c nats.Config, options ...natsgo.Option) *nats.Publisher {
 	tb.Helper()
-	p, err := nats.Connect(b.Address, c, append([]natsgo.Option{natsgo.UserInfo(user, password), natsgo.Timeout(time.Minute)}, options...)...)
+	p, err := nats.Connect(b.Address, c, append([]natsgo.Option{natsgo.UserInfo(user, password), patient}, options...)...)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -104,6 +104,7 @@ func dial(tb testing.TB, b *natstest.Server, c nats.Config, options ...natsgo.Op
 // stream returns the topic of a new stream. It waits for a cluster to form.
 func stream(tb testing.TB, js jetstream.JetStream, c jetstream.StreamConfig) (topic string) {
 	tb.Helper()
+	c.Name = newName() // a try that times out may still create the stream
 	eventually(tb, "a new stream", func(ctx context.Context) (err error) {
 		topic, err = newTopic(ctx, js, c)
 		return err
@@ -185,7 +186,7 @@ func TestRefusals(t *testing.T) {
 // The first error must name the cause, because it is the only error of an outage that the relay logs at once.
 func TestFirstErrorHasTheCause(t *testing.T) {
 	b := natstest.New(t, natstest.Config{NoStreams: true})
-	p, err := nats.Connect("nats://"+user+":sesame@"+b.Address, nats.Config{})
+	p, err := nats.Connect("nats://"+user+":sesame@"+b.Address, nats.Config{}, patient)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +206,7 @@ func TestUnusableServer(t *testing.T) {
 		"no JetStream":   {password, "enable it"},
 		"wrong password": {"sesame", "Authorization Violation"},
 	} {
-		p, err := nats.Connect("nats://"+user+":"+c.password+"@"+b.Address, nats.Config{})
+		p, err := nats.Connect("nats://"+user+":"+c.password+"@"+b.Address, nats.Config{}, patient)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -259,9 +260,14 @@ func TestPermissions(t *testing.T) {
 	}
 	pauses(dial(t, b, nats.Config{}, narrow), topic, "inbox prefix")
 	p := dial(t, b, nats.Config{}, narrow, natsgo.CustomInboxPrefix("mine"))
-	if err := suite.Publish(t, p, message("topic.without.stream"))[0]; !relay.IsUnavailable(err) || says(err, "STREAM.NAMES") != nil {
-		t.Errorf("got %v, want an outage that names the permission", err)
-	}
+	// A denied request ends by its timeout. On a slow machine, the denial comes after that.
+	await.NoError(t, "an outage that names the permission", func(context.Context) error {
+		err := suite.Publish(t, p, message("topic.without.stream"))[0]
+		if !relay.IsUnavailable(err) {
+			t.Fatalf("got %v, want an outage", err)
+		}
+		return says(err, "STREAM.NAMES")
+	})
 	suite.Recalls(t, p, topic)
 	pauses(p, "other", `may not publish to "other"`)
 	if found, err := p.Probe(t.Context()); err != nil || !strings.Contains(found.Summary, "no permission") {

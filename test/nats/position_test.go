@@ -1,6 +1,7 @@
 package nats_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -173,19 +174,22 @@ func TestSourceAfterAnUpgrade(t *testing.T) {
 	}
 	short := jetstream.StreamConfig{MaxMsgs: 10}
 	t.Run("WithoutAPast", func(t *testing.T) {
-		s, m := newShop(t, b.Address, short), newMemory()
-		older(s, m)
-		m.past = receive.Past{Recent: time.Now()}
-		s.catchUp(m, s.filtered(), 1)
-		s.awaitIntact(m)
+		whilePresent(t, b, short, func(s *shop, m *memory) bool {
+			older(s, m)
+			m.past = receive.Past{Recent: time.Now()}
+			s.catchUp(m, s.filtered(), 1)
+			return time.Since(m.past.Recent) >= longestAbsence
+		})
 	})
 	t.Run("AfterARollback", func(t *testing.T) {
-		s, m := newShop(t, b.Address, short), newMemory()
-		s.catchUp(m, s.filtered(), 1)
-		older(s, m)
-		m.past.CaughtUp = time.Now()
-		s.catchUp(m, s.filtered(), 1)
-		s.awaitIntact(m)
+		whilePresent(t, b, short, func(s *shop, m *memory) bool {
+			s.catchUp(m, s.filtered(), 1)
+			older(s, m)
+			began := time.Now()
+			m.past.CaughtUp = began
+			s.catchUp(m, s.filtered(), 1)
+			return time.Since(began) >= longestAbsence
+		})
 	})
 	t.Run("InboxHasForgotten", func(t *testing.T) {
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
@@ -208,8 +212,12 @@ func TestSourceAfterAnUpgrade(t *testing.T) {
 func TestSourceFollowsAFastStream(t *testing.T) {
 	long.Slow(t, "waits for the source's periodic checks")
 	t.Parallel()
-	s, m := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{MaxMsgs: 5}), newMemory()
+	whilePresent(t, natstest.New(t, natstest.Config{}), jetstream.StreamConfig{MaxMsgs: 5}, followFastStream)
+}
+
+func followFastStream(s *shop, m *memory) (stalled bool) {
 	for range 3 {
+		began := time.Now()
 		s.connect(m, s.filtered())
 		s.awaitPull()
 		s.junk("other", 20)
@@ -217,13 +225,14 @@ func TestSourceFollowsAFastStream(t *testing.T) {
 		s.awaitAll()
 		s.junk("other", 20)
 		last := fmt.Sprint(s.stream().CachedInfo().State.LastSeq)
-		await.True(t, "the position to follow", func() (there bool) {
+		await.True(s.t, "the position to follow", func() (there bool) {
 			m.edit(func(p *position.Position) { there = p.Offset == last })
 			return there
 		})
 		s.junk("other", 20)
+		stalled = stalled || time.Since(began) >= longestAbsence
 	}
-	s.awaitIntact(m)
+	return stalled
 }
 
 func TestOperatorReplacesTheDurable(t *testing.T) {
@@ -323,7 +332,19 @@ func TestSourceAfterRedeliveries(t *testing.T) {
 	held()
 	s.awaitNoPulls()
 	s.junk("other", 10)
-	s.take(c, 2)
+	for range 2 {
+		s.eventually("a redelivery", func(ctx context.Context) error {
+			_, err := c.Next(jetstream.FetchContext(ctx))
+			return err
+		})
+	}
+	// The source cannot count a redelivery that crosses its acknowledgement.
+	config := c.CachedInfo().Config
+	config.AckWait = time.Minute
+	s.eventually("a longer ack_wait", func(ctx context.Context) error {
+		_, err := s.js.UpdateConsumer(ctx, s.name, config)
+		return err
+	})
 	release()
 	s.awaitAll()
 	stop()
@@ -351,6 +372,7 @@ func TestSourceMovesToAMirror(t *testing.T) {
 	hub := natstest.New(t, natstest.Config{Domain: "hub", Options: fmt.Sprintf("leafnodes {listen: %q}", port)})
 	leaf := natstest.New(t, natstest.Config{Domain: "leaf", Options: fmt.Sprintf(`leafnodes {remotes: [{url: "nats://%s:%s@%s", account: shop}]}`, user, password, port)})
 	s, m := newShop(t, hub.Address, jetstream.StreamConfig{}), newMemory()
+	s.routed = true
 	s.catchUp(m, s.source(nats.SourceConfig{}), 5)
 	s.send(5, 0)
 	mirror, err := natstest.Connect(t, leaf.Address).CreateStream(t.Context(), jetstream.StreamConfig{Name: s.name, Mirror: &jetstream.StreamSource{Name: s.name, Domain: "hub"}})

@@ -20,7 +20,7 @@ func (s *shop) editBetweenRestarts(b *natstest.Server, editStream bool) {
 		s.js = natstest.Connect(s.t, b.Address)
 	}
 	if s.sent > 0 {
-		eventually(s.t, "the disk", func(ctx context.Context) error { return checkOnDisk(ctx, b, s.js, s.name, numbered.Consumer) })
+		s.eventually("the disk", func(ctx context.Context) error { return checkOnDisk(ctx, b, s.js, s.name, numbered.Consumer) })
 	}
 	restart()
 	c, err := s.js.Consumer(ctx, s.name, numbered.Consumer)

@@ -1,6 +1,7 @@
 package nats_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -33,8 +34,10 @@ func message(topic string) relay.Message { return suite.Message(topic, "key") }
 // streamOf returns the name of a topic's stream.
 func streamOf(topic string) string { return strings.TrimPrefix(topic, "topic.") }
 
+func newName() string { return "S" + strings.ReplaceAll(uuid.NewString(), "-", "") }
+
 func newTopic(ctx context.Context, js jetstream.JetStream, c jetstream.StreamConfig) (string, error) {
-	c.Name = "S" + strings.ReplaceAll(uuid.NewString(), "-", "")
+	c.Name = cmp.Or(c.Name, newName())
 	topic := "topic." + c.Name
 	c.Subjects = []string{topic}
 	_, err := js.CreateStream(ctx, c)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,13 +31,15 @@ func TestSource(t *testing.T) {
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{})
 	js := natstest.Connect(t, b.Address)
-	open := func(_ context.Context, addr, topic string) (receive.Source, error) {
+	proxied := func(_ context.Context, addr, topic string) (receive.Source, error) {
 		return nats.NewSource("nats://"+user+":"+password+"@"+addr, nats.SourceConfig{Subjects: []string{topic}})
 	}
 	durableOf := func(topic string) string { return strings.ReplaceAll(topic, ".", "-") }
 	sourcetest.Run(t, sourcetest.Target{
 		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
-		New: func(ctx context.Context, topic string) (receive.Source, error) { return open(ctx, b.Address, topic) },
+		New: func(_ context.Context, topic string) (receive.Source, error) {
+			return nats.NewSource(b.URL(), nats.SourceConfig{Subjects: []string{topic}}, patient)
+		},
 		Topic: func(ctx context.Context) (topic string, err error) {
 			err = await.Poll(ctx, func(ctx context.Context) (err error) { // js may be reconnecting
 				topic, err = newTopic(ctx, js, jetstream.StreamConfig{})
@@ -44,7 +47,7 @@ func TestSource(t *testing.T) {
 			})
 			return topic, err
 		},
-		Publisher: func(context.Context) (relay.Publisher, error) { return nats.Connect(b.URL(), nats.Config{}) },
+		Publisher: func(context.Context) (relay.Publisher, error) { return nats.Connect(b.URL(), nats.Config{}, patient) },
 		Send: func(ctx context.Context, topic string, headers map[string]string, body []byte) error {
 			m := natsgo.NewMsg(topic)
 			for name, value := range headers {
@@ -65,9 +68,9 @@ func TestSource(t *testing.T) {
 			return cutBack(ctx, b, js, streamOf(topic), durableOf(topic), keep)
 		},
 		SharesPosition: true,
-		Network:        &sourcetest.Network{Address: b.Address, New: open},
+		Network:        &sourcetest.Network{Address: b.Address, New: proxied},
 		Kill:           b.Kill, Start: b.Start,
-		Prefix: "ce-", Secret: password,
+		Prefix: "ce-", Secret: password, Patience: await.Patience,
 	})
 }
 
@@ -79,19 +82,23 @@ type shop struct {
 	js      jetstream.JetStream
 	name    string
 	sent    int
+	routed  bool // requests pass between servers, and so can get lost
+
+	pullTimedOut atomic.Bool
 }
 
 // newShop creates a stream that takes the subjects NAME.>, where NAME is its name.
 func newShop(t *testing.T, servers string, c jetstream.StreamConfig) *shop {
 	t.Helper()
 	s := &shop{Sink: &numbered.Sink{TB: t}, t: t, servers: servers, js: natstest.Connect(t, servers), name: strings.ReplaceAll(t.Name(), "/", "_")}
+	s.routed = strings.Contains(servers, ",")
 	s.create(c)
 	return s
 }
 
 func (s *shop) create(c jetstream.StreamConfig) {
 	c.Name, c.Subjects = s.name, []string{s.name + ".>"}
-	eventually(s.t, "a new stream", func(ctx context.Context) error {
+	s.eventually("a new stream", func(ctx context.Context) error {
 		_, err := s.js.CreateStream(ctx, c)
 		return err
 	})
@@ -108,7 +115,7 @@ func (s *shop) must(err error) {
 func (s *shop) send(n, size int) {
 	for range n {
 		s.sent++
-		eventually(s.t, "a message to be accepted", func(ctx context.Context) error {
+		s.eventually("a message to be accepted", func(ctx context.Context) error {
 			_, err := s.js.Publish(ctx, s.name+[]string{".a", ".b"}[s.sent%2], numbered.Body(s.sent, size), jetstream.WithMsgID(fmt.Sprint(s.sent)))
 			return err
 		})
@@ -119,16 +126,18 @@ func (s *shop) source(c nats.SourceConfig, options ...natsgo.Option) *nats.Sourc
 	if len(c.Subjects) == 0 && c.Stream == "" {
 		c.Stream = s.name
 	}
-	source, err := nats.NewSource(s.servers, c, append([]natsgo.Option{natsgo.UserInfo(user, password)}, options...)...)
+	source, err := nats.NewSource(s.servers, c, append([]natsgo.Option{natsgo.UserInfo(user, password), patient}, options...)...)
 	s.must(err)
 	return source
 }
 
 // durable creates the consumer's durable, as an operator would.
-func (s *shop) durable(c jetstream.ConsumerConfig) jetstream.Consumer {
+func (s *shop) durable(c jetstream.ConsumerConfig) (consumer jetstream.Consumer) {
 	c.Durable = numbered.Consumer
-	consumer, err := s.js.CreateConsumer(s.t.Context(), s.name, c)
-	s.must(err)
+	s.eventually("a new durable", func(ctx context.Context) (err error) {
+		consumer, err = s.js.CreateConsumer(ctx, s.name, c)
+		return err
+	})
 	return consumer
 }
 
@@ -147,7 +156,7 @@ func (s *shop) take(c jetstream.Consumer, n int) (taken []jetstream.Msg) {
 
 func (s *shop) awaitInfo(what string, done func(*jetstream.ConsumerInfo) bool) {
 	s.t.Helper()
-	eventually(s.t, what, func(ctx context.Context) error {
+	s.eventually(what, func(ctx context.Context) error {
 		c, err := s.js.Consumer(ctx, s.name, numbered.Consumer)
 		if err == nil && !done(c.CachedInfo()) {
 			err = fmt.Errorf("%+v", c.CachedInfo())
@@ -364,7 +373,7 @@ func TestSourcePermissions(t *testing.T) {
 func TestSourceLimitsBytes(t *testing.T) {
 	long.Slow(t, "sends large messages")
 	t.Parallel()
-	s := newShop(t, natstest.New(t, natstest.Config{Options: "max_payload: 8MB"}).Address, jetstream.StreamConfig{})
+	s := newShop(t, natstest.New(t, natstest.Config{Options: `max_payload: 8MB; write_deadline: "1h"`}).Address, jetstream.StreamConfig{})
 	c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour})
 	s.send(40, 500_000)
 	s.take(c, 20)
@@ -424,7 +433,7 @@ func TestSourceBehindALeafNode(t *testing.T) {
 	c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour})
 	s.send(2, 20_000) // the largest size that the package comment allows
 	s.take(c, 1)
-	s.servers = leaf.Address
+	s.servers, s.routed = leaf.Address, true
 	s.Run(s.source(nats.SourceConfig{Domain: "hub"}))
 	s.Await(s.sent)
 }

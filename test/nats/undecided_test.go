@@ -1,11 +1,13 @@
 package nats_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cutovertest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
@@ -40,6 +42,19 @@ func (s *shop) wantUndecided(m *memory, source receive.Source) {
 	})
 }
 
+// stopNote ends a position's note once a source has stopped.
+const stopNote = " stopped"
+
+// awaitStopNote repeats a run of a source until its stop has left the note. A stop gives up if the machine is slow.
+func (s *shop) awaitStopNote(m *memory, run func()) {
+	s.t.Helper()
+	await.True(s.t, "the note of a stop", func() (noted bool) {
+		run()
+		m.edit(func(p *position.Position) { noted = strings.HasSuffix(p.Note, stopNote) })
+		return noted
+	})
+}
+
 func TestSecondCutover(t *testing.T) {
 	long.Slow(t, "runs many sources")
 	t.Parallel()
@@ -55,7 +70,7 @@ func TestSecondCutover(t *testing.T) {
 				s := newShop(t, b.Address, jetstream.StreamConfig{})
 				s.durable(jetstream.ConsumerConfig{})
 				return cutovertest.Group{
-					Name: numbered.Consumer, Topic: s.name,
+					Name: numbered.Consumer, Topic: s.name, StopNote: stopNote,
 					Source: func() receive.Source { return s.source(nats.SourceConfig{}) },
 					Send:   func(int) { s.send(1, 0) },
 					Pass:   func(int) { pass(s) },
@@ -74,6 +89,7 @@ func TestUsersOwnDurable(t *testing.T) {
 			s.durable(jetstream.ConsumerConfig{})
 			source := s.source(nats.SourceConfig{})
 			s.catchUp(m, source, 2)
+			s.awaitStopNote(m, func() { s.connect(m, source)() })
 			test(s, m, source)
 			s.wantNoLoss(m)
 		})
@@ -87,6 +103,14 @@ func TestUsersOwnDurable(t *testing.T) {
 		stop()
 		s.connect(m, source)
 		s.awaitIntact(m)
+	})
+	run("StopAfterAStore", jetstream.LimitsPolicy, func(s *shop, m *memory, source receive.Source) {
+		s.awaitStopNote(m, func() {
+			stop := s.connect(m, source)
+			s.send(1, 0)
+			s.awaitAll()
+			stop()
+		})
 	})
 	run("WorkerWithANewDurable", jetstream.LimitsPolicy, func(s *shop, m *memory, source receive.Source) {
 		s.replaceDurable(3)

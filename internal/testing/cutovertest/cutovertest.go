@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/backuptest"
@@ -27,6 +28,8 @@ type Group struct {
 	Send func(n int)
 	// Pass moves the group past all n messages, as another program or a tool does. No receiver runs.
 	Pass func(n int)
+	// StopNote is what a source adds to the note of its position when it stops. Optional.
+	StopNote string
 }
 
 // Run checks that receivers wait after Pass, that they obey either decision, and that a later restore repairs itself.
@@ -71,6 +74,7 @@ func (c *cutover) leaveAndReturn() {
 	c.send(2)
 	c.awaitStored(2)
 	stop()
+	c.awaitStopNote()
 	c.send(3)
 	c.group.Pass(c.sent)
 	c.send(1)
@@ -81,6 +85,20 @@ func (c *cutover) leaveAndReturn() {
 	c.start()
 	c.start()
 	c.awaitAdvice()
+}
+
+// awaitStopNote starts and stops receivers until the position has Group.StopNote. A stop gives up if the machine is slow.
+func (c *cutover) awaitStopNote() {
+	table := position.TableOf(c.outbox.Dialect(), c.outbox.Store(), c.outbox.DB())
+	await.True(c, "the note of a stop", func() bool {
+		positions, err := table.List(c.Context())
+		c.must(err)
+		noted := slices.ContainsFunc(positions, func(p position.Position) bool { return strings.HasSuffix(p.Note, c.group.StopNote) })
+		if !noted {
+			c.start()()
+		}
+		return noted
+	})
 }
 
 func (c *cutover) awaitAdvice() {

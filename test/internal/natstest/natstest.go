@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/proctest"
 )
 
@@ -108,6 +109,8 @@ func Serve() {
 			return err
 		}
 		o.NoSigs = true
+		o.AuthTimeout = await.Patience.Seconds()
+		o.DisableShortFirstPing = true // a ping during a slow login fails that login
 		s, err := server.NewServer(o)
 		if err != nil {
 			return err
