@@ -2,6 +2,7 @@ package publishtest
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/relay"
@@ -64,6 +65,10 @@ func slow(t *trial, times, n, size int, limited func() (context.Context, context
 		}
 	}
 	resume()
-	t.deliver(p, ms...)
+	// A slow broker may never take megabytes within one call's timeout.
+	const callBytes = 256 << 10
+	for part := range slices.Chunk(ms, callBytes/size) {
+		t.deliver(p, part...)
+	}
 	t.awaitAll(topic, ms...)
 }
