@@ -14,9 +14,9 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/media"
 	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/reserved"
 )
 
 // ErrNotDead means that an [Edit] changed nothing, because its message is not dead or does not exist.
@@ -24,7 +24,7 @@ var ErrNotDead = errors.New("message is not dead")
 
 // HeaderEdited names the header that counts how often operators have replaced a message's payload.
 // It does not count toward Limits.Headers.
-const HeaderEdited = reserved.Edited
+const HeaderEdited = frozen.EditedHeader
 
 // An Edit is a new payload for a dead message.
 type Edit struct {
@@ -108,9 +108,9 @@ func editedHeaders(m *Parked) (string, error) {
 		return "", invalidEdit("message", "was erased: discard it")
 	case err != nil:
 		return "", invalidEdit("message", "has headers that are not a JSON object of strings: discard it, and enqueue it again")
-	case m.Type == reserved.Lost && headers[reserved.Reason] != "":
+	case m.Type == frozen.LostType && headers[frozen.ReasonHeader] != "":
 		return "", invalidEdit("message", "is the notice of a loss: discard it")
-	case m.Type == reserved.Undecodable && !reserved.Redecodes(headers):
+	case m.Type == frozen.UndecodableType && !frozen.Redecodes(headers):
 		return "", invalidEdit("message", "cannot be decoded again: discard it, and have its producer send it again")
 	case headers == nil:
 		headers = make(map[string]string)

@@ -14,7 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
@@ -171,18 +171,18 @@ func (o *Outbox) addDeadline(m *Message) error {
 	if m.Deadline.IsZero() {
 		return nil
 	}
-	value, reason := expiry.Format(m.Deadline), ""
+	value, reason := frozen.FormatExpiry(m.Deadline), ""
 	switch _, supported := dialect.As[dialect.Controller](o.store); {
 	case !supported:
 		reason = "is set, but " + o.dialect.Name() + " cannot expire messages: leave it out"
-	case m.Deadline.Year() <= 1970 || expiry.Parse(value).IsZero():
+	case m.Deadline.Year() <= 1970 || frozen.ParseExpiry(value).IsZero():
 		reason = "is " + value + ": give a time between 1970 and the year 10000, or the zero time for none"
 	case m.HasKey() && (m.Revision > 0 || o.reviser != nil):
 		reason = "is set, but the message has a revision, so its expiry would leave a gap: leave the deadline or the key out"
 	case m.Delay > 0 && time.Until(m.Deadline) <= m.Delay: //nolint:forbidigo // the caller chose the deadline by this clock
 		reason = fmt.Sprintf("is not after the delay of %v, so the message could never be published: move the deadline, or shorten the delay", m.Delay)
 	default:
-		m.Headers = expiry.With(m.Headers, m.Deadline)
+		m.Headers = frozen.WithExpiry(m.Headers, m.Deadline)
 		return nil
 	}
 	return &InvalidError{Field: "deadline", Reason: reason}

@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/laneowner"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // Obedience names the relays that do not follow the current [Outbox.Controls]. It covers those that send heartbeats or hold a lane.
@@ -87,7 +87,7 @@ func (o *Outbox) owners(ctx context.Context) (map[string]bool, error) {
 	}
 	lanes, err := viewer.ViewLanes(ctx, o.db)
 	for _, l := range lanes {
-		if l.Owner != "" && l.Left > 0 && !laneowner.IsMove(l.Owner) {
+		if l.Owner != "" && l.Left > 0 && !frozen.IsMove(l.Owner) {
 			holds[l.Owner] = true
 		}
 	}

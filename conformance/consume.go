@@ -16,7 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -45,7 +45,7 @@ func (t *trial) incomingAs(e outbox.Event[int64], f fate, messages ...outbox.Mes
 		m.Type, m.ContentType, m.Payload = e.Type, "application/json", fmt.Append(nil, m.Revision)
 		m.Headers = map[string]string{"origin": origin} // or the receiver would add it
 		if !m.Deadline.IsZero() {
-			m.Headers[expiry.Header] = expiry.Format(m.Deadline)
+			m.Headers[frozen.ExpiryHeader] = frozen.FormatExpiry(m.Deadline)
 		}
 		t.record(f, m)
 		all[i] = relay.Message{Message: m, Attempt: 1}

@@ -11,9 +11,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/harness/delivery"
-	"github.com/outbox-suite/outbox/internal/reserved"
 )
 
 // fate is the outcome of the transaction that wrote a message, unless the message was withdrawn later.
@@ -87,11 +86,11 @@ func sumOf(m *outbox.Message) [sha256.Size]byte {
 	add(string(m.Payload))
 	headers := m.Headers
 	if !m.Deadline.IsZero() { // Enqueue turns it into a header
-		headers = map[string]string{expiry.Header: expiry.Format(m.Deadline)}
+		headers = map[string]string{frozen.ExpiryHeader: frozen.FormatExpiry(m.Deadline)}
 		maps.Copy(headers, m.Headers)
 	}
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
-		if name != reserved.Via { // a receiver adds it
+		if name != frozen.ViaHeader { // a receiver adds it
 			add(name)
 			add(headers[name])
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -62,7 +62,7 @@ var expiredInEveryState = Scenario{
 		deadline := t.now()
 		// Enqueue refuses these two as a field, but a header may have any value.
 		delayed, numbered := t.lasting("delayed"), t.message("numbered")
-		delayed.Delay, delayed.Headers = time.Microsecond, map[string]string{expiry.Header: expiry.Format(deadline)}
+		delayed.Delay, delayed.Headers = time.Microsecond, map[string]string{frozen.ExpiryHeader: frozen.FormatExpiry(deadline)}
 		numbered.Deadline = deadline.Add(longTime)
 		t.isInvalid(commitTo(t.ctx, t.producer, numbered), 0, "deadline")
 		numbered.Deadline, numbered.Headers = time.Time{}, delayed.Headers

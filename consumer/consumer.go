@@ -64,9 +64,9 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/receive"
@@ -180,7 +180,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if o == nil || cfg.Name == "" {
 		return nil, fmt.Errorf("new consumer: %w: outbox and name are required", outbox.ErrInvalid)
 	}
-	if cfg.Name == reserved.Receipts {
+	if cfg.Name == frozen.Receipts {
 		return nil, fmt.Errorf("new consumer: %w: the name %q is reserved: choose another", outbox.ErrInvalid, cfg.Name)
 	}
 	if cfg.Revisions && !supportsRevisions(o.Store()) {

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -102,6 +102,6 @@ func (r *receipts) delete(ctx context.Context, tx *sql.Tx, ids []string) error {
 			handled = append(handled, id)
 		}
 	}
-	_, err = c.forget(ctx, tx, reserved.Receipts, handled)
+	_, err = c.forget(ctx, tx, frozen.Receipts, handled)
 	return err
 }

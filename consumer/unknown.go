@@ -7,8 +7,8 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -29,7 +29,7 @@ func (c *Consumer) Ignore(types ...string) {
 // handleUnknown returns the error for a message without a handler, or nil if the message is skipped.
 func (c *Consumer) handleUnknown(ctx context.Context, m *relay.Message) error {
 	if c.expectsReceipt(m) && !c.hasOwnMark(ctx, m) {
-		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), reserved.Receipts, m.ID.String())
+		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), frozen.Receipts, m.ID.String())
 		if err != nil {
 			return Unavailable(err)
 		}
@@ -59,7 +59,7 @@ func (c *Consumer) handleUnknown(ctx context.Context, m *relay.Message) error {
 
 // expectsReceipt reports whether the inbox must know m, unless a producer has enqueued it.
 func (c *Consumer) expectsReceipt(m *relay.Message) bool {
-	replayed := m.Replay != 0 || m.Headers[reserved.ReplayOf] != ""
+	replayed := m.Replay != 0 || m.Headers[frozen.ReplayOfHeader] != ""
 	return c.cfg.Source != nil && !replayed && !mayBePurged(m.CreatedAt)
 }
 
@@ -72,8 +72,8 @@ func (c *Consumer) hasOwnMark(ctx context.Context, m *relay.Message) bool {
 		}
 		c.outboxID.Store(&found.Identity)
 	}
-	short := reserved.Digest(*c.outboxID.Load())
-	return reserved.HasViaMark(m.Headers, reserved.ViaMark(short, m.ID.String()))
+	short := frozen.Digest(*c.outboxID.Load())
+	return frozen.HasViaMark(m.Headers, frozen.ViaMark(short, m.ID.String()))
 }
 
 // missingReceiptError returns the error for a message that had no receipt. The database may have lost both, and may have
@@ -84,7 +84,7 @@ func (c *Consumer) missingReceiptError(ctx context.Context, m *relay.Message) er
 		if err != nil {
 			return Unavailable(err)
 		}
-		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), reserved.Receipts, m.ID.String())
+		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), frozen.Receipts, m.ID.String())
 		if err != nil {
 			return Unavailable(err)
 		}

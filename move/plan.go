@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/laneowner"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -67,7 +67,7 @@ func (m *mover) stillFenced(ctx context.Context) error {
 		return err
 	}
 	for _, lane := range lanes {
-		if laneowner.IsMoveAway(lane.Owner) {
+		if frozen.IsMoveAway(lane.Owner) {
 			return nil
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/donereason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -772,7 +772,7 @@ const discardSQL = `
 INSERT INTO {done} (lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
 SELECT p.lane, p.seq, p.id, p.topic, p.{key}, p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay,
     p.attempts, 'discarded',
-    CASE WHEN p.state = 'scheduled' THEN CONCAT('` + donereason.DueMark + `', TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, p.available_at)) ELSE p.reason END
+    CASE WHEN p.state = 'scheduled' THEN CONCAT('` + frozen.DueMark + `', TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, p.available_at)) ELSE p.reason END
 FROM ` + posList + `
 STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos
 WHERE p.lane = ?

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/donereason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -530,7 +530,7 @@ UPDATE {parked} SET state = 3, blocking = 0, available_at = NULL, attempts = 0 W
 const discardSQL = `
 INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
 SELECT p.seq, p.attempts, 'discarded',
-  CASE WHEN p.state = 1 THEN UTL_RAW.CAST_TO_RAW('` + donereason.DueMark + `' || {micros p.available_at - ` + epoch + `}) ELSE p.reason END,
+  CASE WHEN p.state = 1 THEN UTL_RAW.CAST_TO_RAW('` + frozen.DueMark + `' || {micros p.available_at - ` + epoch + `}) ELSE p.reason END,
   ` + parkedContent + `
 FROM {parked} p
 WHERE p.pos = ?`

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/donereason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -755,7 +755,7 @@ WITH gone AS (
 )` + beginCopySQL + `
     INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
-        CASE WHEN state = 'scheduled' THEN '` + donereason.DueMark + `' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
+        CASE WHEN state = 'scheduled' THEN '` + frozen.DueMark + `' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
     FROM gone ORDER BY seq, pos` + endCopySQL
 
 const findReadySQL = `

@@ -15,7 +15,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/text"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 )
@@ -33,8 +33,8 @@ var errZeroID = errors.New("its id is the zero UUID, so different messages would
 func (r *Receiver) admit(in event) []message {
 	c := &r.cfg
 	m := c.fitMessage(&in)
-	mark := reserved.ViaMark(r.shortIdentity(), m.ID.String())
-	looped := reserved.HasViaMark(m.Headers, mark)
+	mark := frozen.ViaMark(r.shortIdentity(), m.ID.String())
+	looped := frozen.HasViaMark(m.Headers, mark)
 	addViaMark(m.Headers, mark)
 
 	var err error
@@ -47,7 +47,7 @@ func (r *Receiver) admit(in event) []message {
 		return c.keepDead(m, errLoop)
 	case in.refused != nil:
 		err = in.refused
-		delete(m.Headers, reserved.Delivery) // a requeue must not go around the middleware
+		delete(m.Headers, frozen.DeliveryHeader) // a requeue must not go around the middleware
 	case len(m.Payload) > c.MaxPayload:
 		err = fmt.Errorf("message %s has %d bytes, the limit is %d: raise the receiver's max payload; if you then replay the message, it follows newer ones of its key", m.ID, len(m.Payload), c.MaxPayload)
 	case !headersFit(m.Headers):
@@ -98,7 +98,7 @@ func (c *Config) keepDead(m outbox.Message, why error) []message {
 	reason := fitValue(text.Clip(why.Error(), 400))
 	content := m.Payload
 	headers := fitHeaders(m.Headers)
-	headers[reserved.Reason] = reason + strings.Repeat(" ", 100) // the spaces leave room for a part's number
+	headers[frozen.ReasonHeader] = reason + strings.Repeat(" ", 100) // the spaces leave room for a part's number
 	if !headersFit(headers) {
 		encoded, _ := json.Marshal(fitHeaders(m.Headers)) //nolint:errchkjson // strings always encode
 		content = slices.Concat(encoded, []byte("\n"), content)
@@ -113,11 +113,11 @@ func (c *Config) keepDead(m outbox.Message, why error) []message {
 	for i, chunk := range chunks {
 		part := outbox.Message{
 			ID: m.ID, Topic: fit(cmp.Or(m.Topic, c.Name), maxName), Key: m.Key, EmptyKey: m.EmptyKey,
-			Type: reserved.Undecodable, ContentType: "application/octet-stream", Payload: chunk, Headers: fitHeaders(headers),
+			Type: frozen.UndecodableType, ContentType: "application/octet-stream", Payload: chunk, Headers: fitHeaders(headers),
 		}
-		part.Headers[reserved.Reason] = reason
+		part.Headers[frozen.ReasonHeader] = reason
 		if len(chunks) > 1 {
-			part.Headers[reserved.Reason] += fmt.Sprintf(" (part %d of %d)", i+1, len(chunks))
+			part.Headers[frozen.ReasonHeader] += fmt.Sprintf(" (part %d of %d)", i+1, len(chunks))
 		}
 		if i > 0 {
 			part.ID = uuid.NewSHA1(m.ID, fmt.Append(nil, i))

@@ -11,8 +11,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
@@ -20,11 +20,11 @@ import (
 // record records the ids in the inbox, and returns the first message of each new one.
 func (r *Receiver) record(ctx context.Context, tx *sql.Tx, messages []message) ([]outbox.Message, error) {
 	ids, first := sqlstore.LockOrder(len(messages), func(i int) string { return messages[i].ID.String() })
-	isNew, err := sqlstore.RecordAll(ctx, r.outbox.Store(), tx, reserved.Receipts, ids)
+	isNew, err := sqlstore.RecordAll(ctx, r.outbox.Store(), tx, frozen.Receipts, ids)
 	if err != nil {
 		return nil, err
 	}
-	handlers := reserved.Names(r.outbox.Tables().Prefix, r.cfg.Name)[1:] // all but the receipts
+	handlers := frozen.ConsumerNames(r.outbox.Tables().Prefix, r.cfg.Name)[1:] // all but the receipts
 	if err := r.dropRecorded(ctx, tx, handlers, ids, isNew); err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uui
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	found = make(map[uuid.UUID]bool)
-	names := reserved.Names(r.outbox.Tables().Prefix, r.cfg.Name)
+	names := frozen.ConsumerNames(r.outbox.Tables().Prefix, r.cfg.Name)
 	if _, ok := dialect.As[optional.Recorder](r.outbox.Store()); !ok || len(some) == 1 {
 		for _, id := range some {
 			found[id], err = r.recordedUnder(ctx, names, id)

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
-// maxMarks bounds the header [reserved.Via], and so the longest loop that a receiver sees.
+// maxMarks bounds the header [frozen.ViaHeader], and so the longest loop that a receiver sees.
 const maxMarks = 16
 
 var errLoop = errors.New("it has come back to an outbox that it had left: publish this outbox's messages somewhere else, and discard this copy")
@@ -24,7 +24,7 @@ func (r *Receiver) identify(ctx context.Context) error {
 	case found.Identity == "":
 		r.identity.Store(new(""))
 	default:
-		r.identity.Store(new(reserved.Digest(found.Identity)))
+		r.identity.Store(new(frozen.Digest(found.Identity)))
 	}
 	return err
 }
@@ -36,8 +36,8 @@ func addViaMark(headers map[string]string, mark string) {
 	if mark == "" {
 		return
 	}
-	marks := append(strings.Fields(headers[reserved.Via]), mark)
-	headers[reserved.Via] = strings.Join(lastN(marks, maxMarks), " ")
+	marks := append(strings.Fields(headers[frozen.ViaHeader]), mark)
+	headers[frozen.ViaHeader] = strings.Join(lastN(marks, maxMarks), " ")
 }
 
 // lastN returns the last n elements of s, or all if it has fewer.

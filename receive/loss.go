@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/text"
@@ -39,8 +39,8 @@ func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error)
 	}
 	payload, _ := json.Marshal(map[string]int64{"messages": loss.Messages}) //nolint:errchkjson // numbers always encode
 	notice := outbox.Message{
-		ID: noticeID, Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: reserved.Lost,
-		Payload: payload, Headers: map[string]string{reserved.Reason: reason}, Delay: never,
+		ID: noticeID, Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: frozen.LostType,
+		Payload: payload, Headers: map[string]string{frozen.ReasonHeader: reason}, Delay: never,
 	}
 	fresh, err := r.writeWithRetry(ctx, []message{{Message: notice}}, nil)
 	if err != nil {
@@ -63,7 +63,7 @@ func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error)
 }
 
 // uuid returns the id of the loss's own notice.
-func (l Loss) uuid() uuid.UUID { return deriveID(reserved.Lost+" "+l.Topic, l.ID) }
+func (l Loss) uuid() uuid.UUID { return deriveID(frozen.LostType+" "+l.Topic, l.ID) }
 
 func thisHour() string { return time.Now().UTC().Format("2006-01-02T15") }
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // minRetention is how long every inbox keeps a record, with a day to spare.
@@ -158,7 +158,7 @@ func isOutgoing(rows []dialect.Standing, headers map[string]string) bool {
 		return false
 	}
 	mayBeForgotten := rows[0].Age >= minRetention || rows[0].Replay != 0
-	isCopy := headers[reserved.ReplayOf] != "" // the inbox never had its id
-	fromReceiver := headers[reserved.Via] != "" || headers[reserved.Reason] != ""
+	isCopy := headers[frozen.ReplayOfHeader] != "" // the inbox never had its id
+	fromReceiver := headers[frozen.ViaHeader] != "" || headers[frozen.ReasonHeader] != ""
 	return !mayBeForgotten && !isCopy && !fromReceiver
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/position"
-	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqltx"
@@ -108,7 +108,7 @@ func (r *Receiver) announce(ctx context.Context, fresh []outbox.Message, all int
 	var bad, lastBad int
 	for i := range fresh {
 		keys[i] = fresh[i].Key
-		if fresh[i].Type == reserved.Undecodable {
+		if fresh[i].Type == frozen.UndecodableType {
 			bad++
 			lastBad = i
 		}

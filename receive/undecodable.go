@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 )
 
@@ -26,23 +26,23 @@ type storedDelivery struct {
 	BodyField           string `json:",omitempty"`
 }
 
-// undecodableHeaders returns the headers of an undecodable message. If they include [reserved.Delivery], a requeue decodes it again.
+// undecodableHeaders returns the headers of an undecodable message. If they include [frozen.DeliveryHeader], a requeue decodes it again.
 func (c *Config) undecodableHeaders(d *Delivery) map[string]string {
 	own := asMap(d.Headers)
-	delete(own, reserved.Delivery)
+	delete(own, frozen.DeliveryHeader)
 	if d.refused != nil || len(d.Body) > c.MaxPayload {
 		return own // a requeue would go around the middleware, or find only a part
 	}
 	headers := maps.Clone(own)
-	headers[reserved.Delivery] = marshalDelivery(d)
+	headers[frozen.DeliveryHeader] = marshalDelivery(d)
 	switch {
 	case headersFit(fitHeaders(headers)):
 	case d.BodyField != "": // a field may become the body, so keep the exact copy
-		headers = map[string]string{reserved.Delivery: headers[reserved.Delivery]}
+		headers = map[string]string{frozen.DeliveryHeader: headers[frozen.DeliveryHeader]}
 	default: // the message's own headers must do
 		bare := *d
 		bare.Headers = nil
-		headers[reserved.Delivery] = marshalDelivery(&bare)
+		headers[frozen.DeliveryHeader] = marshalDelivery(&bare)
 	}
 	if !headersFit(headers) {
 		return own
@@ -50,7 +50,7 @@ func (c *Config) undecodableHeaders(d *Delivery) map[string]string {
 	return headers
 }
 
-// marshalDelivery returns the value of the header [reserved.Delivery].
+// marshalDelivery returns the value of the header [frozen.DeliveryHeader].
 func marshalDelivery(d *Delivery) string {
 	pairs := func(list []cloudevents.Attribute) (pairs [][2][]byte) {
 		for _, a := range list {
@@ -65,7 +65,7 @@ func marshalDelivery(d *Delivery) string {
 // unmarshalDelivery returns the delivery that an undecodable message was made of.
 func unmarshalDelivery(m *outbox.Parked, headers map[string]string) *Delivery {
 	k := storedDelivery{Topic: []byte(m.Topic), ID: []byte(uuid.UUID(m.ID).String())}
-	_ = json.Unmarshal([]byte(headers[reserved.Delivery]), &k) // an older release kept only the headers
+	_ = json.Unmarshal([]byte(headers[frozen.DeliveryHeader]), &k) // an older release kept only the headers
 	list := func(pairs [][2][]byte) (list []cloudevents.Attribute) {
 		for _, p := range pairs {
 			list = append(list, cloudevents.Attribute{Name: string(p[0]), Value: string(p[1])})
@@ -77,7 +77,7 @@ func unmarshalDelivery(m *outbox.Parked, headers map[string]string) *Delivery {
 		Topic: string(k.Topic), Key: string(k.Key), ID: string(k.ID), UniqueID: k.UniqueID, BodyField: k.BodyField,
 	}
 	for name, value := range headers {
-		if k.Headers == nil && name != reserved.Reason && name != reserved.Delivery {
+		if k.Headers == nil && name != frozen.ReasonHeader && name != frozen.DeliveryHeader {
 			d.Headers = append(d.Headers, cloudevents.Attribute{Name: name, Value: value})
 		}
 	}
@@ -89,7 +89,7 @@ func (r *Receiver) noteUndecodable(ctx context.Context, m *outbox.Message) {
 	r.change(func(s *outbox.ReceiverState) {
 		if time.Since(r.undecodableAt) >= logEvery {
 			r.undecodableAt = time.Now()
-			r.log.WarnContext(ctx, "receiver cannot decode messages, and keeps them as dead", "topic", m.Topic, "reason", m.Headers[reserved.Reason], "so_far", s.Undecodable)
+			r.log.WarnContext(ctx, "receiver cannot decode messages, and keeps them as dead", "topic", m.Topic, "reason", m.Headers[frozen.ReasonHeader], "so_far", s.Undecodable)
 		}
 	})
 }
@@ -125,7 +125,7 @@ func (r *Receiver) allRequeued(ctx context.Context) ([]uuid.UUID, error) {
 func (r *Receiver) requeued(ctx context.Context) (ids []uuid.UUID, _ error) {
 	seqs := make(map[uuid.UUID]int64)
 	for after := int64(0); ; {
-		list, err := r.parked(ctx, outbox.Filter{Type: reserved.Undecodable, States: []string{outbox.Retry}}, after)
+		list, err := r.parked(ctx, outbox.Filter{Type: frozen.UndecodableType, States: []string{outbox.Retry}}, after)
 		for i := range list {
 			m := &list[i]
 			ids = append(ids, m.ID)
@@ -152,9 +152,9 @@ func (r *Receiver) replace(ctx context.Context, ids []uuid.UUID) error {
 		m := &list[i]
 		var headers map[string]string
 		err := json.Unmarshal([]byte(m.Headers), &headers)
-		if err == nil && reserved.Redecodes(headers) {
+		if err == nil && frozen.Redecodes(headers) {
 			decoded := r.decode(unmarshalDelivery(m, headers), uuid.NewSHA1(m.ID, []byte("again")))
-			markEdited(decoded, headers[reserved.Edited])
+			markEdited(decoded, headers[frozen.EditedHeader])
 			messages = append(messages, decoded...)
 			old = append(old, m.ID)
 		}
@@ -178,9 +178,9 @@ func markEdited(decoded []message, edits string) {
 	}
 	for i := range decoded {
 		headers := decoded[i].Headers
-		headers[reserved.Edited] = edits
+		headers[frozen.EditedHeader] = edits
 		if !headersFit(headers) {
-			delete(headers, reserved.Edited)
+			delete(headers, frozen.EditedHeader)
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
-	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -128,7 +128,7 @@ func TestSecondReadOfTheInbox(t *testing.T) {
 				var redeliver atomic.Pointer[func()]
 				var reads atomic.Int32
 				f := startHooked(t, func(s sqlhook.Statement) error {
-					readsReceipt := s.Kind == "query" && strings.Contains(fmt.Sprint(s.Args), reserved.Receipts)
+					readsReceipt := s.Kind == "query" && strings.Contains(fmt.Sprint(s.Args), frozen.Receipts)
 					if readsReceipt && redeliver.Load() != nil && reads.Add(1) == 2 {
 						return c.before(*redeliver.Load())
 					}

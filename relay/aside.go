@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -19,7 +19,7 @@ const (
 )
 
 // errSetAside is the reason of a message that is parked without a try.
-var errSetAside = errors.New(lastreason.SetAsidePrefix)
+var errSetAside = errors.New(frozen.SetAsidePrefix)
 
 // untried reports whether err means that the relay parked the message without calling the publisher.
 func untried(err error) bool { return errors.Is(err, errSetAside) || errors.Is(err, errUnreleased) }

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/lastreason"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -93,7 +93,7 @@ func (d *driver) mayJoin(it, first *window.Item) bool {
 	if !sameRules || it.Part != first.Part || d.expired(it) {
 		return false
 	}
-	return it.Row.Attempts == 0 && lastreason.Parse(it.Row.LastReason) != lastreason.Split
+	return it.Row.Attempts == 0 && frozen.KindOf(it.Row.LastReason) != frozen.Split
 }
 
 // noteBatch adapts the size of a handler's batches to the result of a call.

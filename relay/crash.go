@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -21,13 +21,13 @@ import (
 //     Only this step blames a crash, since a reason stays with a message that is published or discarded.
 
 var (
-	errUnreleased = errors.New(lastreason.UnreleasedText)
-	errCrashed    = errors.New(lastreason.CrashedText)
+	errUnreleased = errors.New(frozen.UnreleasedText)
+	errCrashed    = errors.New(frozen.CrashedText)
 )
 
 // watch prepares a message that was just read for the step that it has reached.
 func (d *driver) watch(h *hold, it *window.Item) {
-	last := lastreason.Parse(it.Row.LastReason)
+	last := frozen.KindOf(it.Row.LastReason)
 	switch {
 	case it.Kind == window.Unsent:
 	case it.Kind == window.Ready:
@@ -35,8 +35,8 @@ func (d *driver) watch(h *hold, it *window.Item) {
 			it.Kind = window.Unsent
 			it.Err = errUnreleased
 		}
-	case last != lastreason.Begun && last != lastreason.Crashed:
-		it.Watched = h.reader.due.inherited || last == lastreason.Unreleased
+	case last != frozen.Begun && last != frozen.Crashed:
+		it.Watched = h.reader.due.inherited || last == frozen.Unreleased
 	case it.Row.Attempts < d.cfg.rules(it.Flow.Class).MaxAttempts:
 		it.Kind = window.Suspect
 		it.Watched = true
@@ -121,7 +121,7 @@ func (d *driver) takeSuspects(q *window.Queue) []*window.Item {
 // mayShareCall reports whether a suspect may be tried with others. One that has crashed alone may not, nor one whose handler has failed.
 func mayShareCall(it *window.Item) bool {
 	handlerFailed := it.Flow.Class.IsHandler() && (it.Row.Attempts > 0 || it.Part != 0)
-	return it.Kind == window.Suspect && lastreason.Parse(it.Row.LastReason) == lastreason.Begun && !handlerFailed
+	return it.Kind == window.Suspect && frozen.KindOf(it.Row.LastReason) == frozen.Begun && !handlerFailed
 }
 
 // callSize returns how many messages of a queue share a call in a backlog.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
@@ -268,7 +268,7 @@ func TestCallsShareTheirMarks(t *testing.T) {
 			return nil
 		}
 		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
-			if _, row := m.State(msg.ID); row.Reason != lastreason.BegunText {
+			if _, row := m.State(msg.ID); row.Reason != frozen.BegunText {
 				t.Errorf("a call began while its message had the reason %q", row.Reason)
 			}
 			time.Sleep(300 * time.Millisecond)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/relay/internal/gate"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -23,12 +23,12 @@ func (r *Relay) readDeadlines(ctx context.Context, items []window.Item) error {
 	for i := range items {
 		it := &items[i]
 		switch {
-		case r.controller == nil, it.Headers[expiry.Header] == "":
+		case r.controller == nil, it.Headers[frozen.ExpiryHeader] == "":
 		case mayExpire(it):
-			it.Deadline = expiry.Parse(it.Headers[expiry.Header])
+			it.Deadline = frozen.ParseExpiry(it.Headers[frozen.ExpiryHeader])
 			some = some || !it.Deadline.IsZero()
-		case it.Row.Replay > 0 && !expiry.Parse(it.Headers[expiry.Header]).IsZero():
-			delete(it.Headers, expiry.Header) // or a consumer would drop it
+		case it.Row.Replay > 0 && !frozen.ParseExpiry(it.Headers[frozen.ExpiryHeader]).IsZero():
+			delete(it.Headers, frozen.ExpiryHeader) // or a consumer would drop it
 		}
 	}
 	if !some {

@@ -10,10 +10,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/lastreason"
-	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/relay/internal/gate"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -51,15 +49,15 @@ func appendItems(items []window.Item, rows []dialect.Row) []window.Item {
 
 // forOperator returns an error for what a receiver has stored only for an operator.
 func forOperator(it *window.Item) error {
-	reason := it.Headers[reserved.Reason]
+	reason := it.Headers[frozen.ReasonHeader]
 	switch {
-	case it.Row.Type == reserved.Lost && reason != "":
+	case it.Row.Type == frozen.LostType && reason != "":
 		return Permanent(errors.New("this is the notice of a loss: discard it: " + reason))
-	case it.Row.Type != reserved.Undecodable:
+	case it.Row.Type != frozen.UndecodableType:
 		return nil
-	case it.Parked() && reserved.Redecodes(it.Headers) && lastreason.Parse(it.Row.LastReason) != lastreason.Requeued:
+	case it.Parked() && frozen.Redecodes(it.Headers) && frozen.KindOf(it.Row.LastReason) != frozen.Requeued:
 		// An operator has requeued it. Receivers look for it among the retries.
-		return &handling.LaterError{Err: errors.New(lastreason.RequeuedPrefix + reason), Delay: time.Hour}
+		return &handling.LaterError{Err: errors.New(frozen.RequeuedPrefix + reason), Delay: time.Hour}
 	default:
 		return Permanent(errors.New("undecodable: " + reason))
 	}
@@ -74,7 +72,7 @@ func messageUnder(g *gate.Gate, lease dialect.Lease, it *window.Item) Message {
 	row := &it.Row
 	headers := it.Headers
 	if !end.IsZero() {
-		headers = expiry.With(headers, end)
+		headers = frozen.WithExpiry(headers, end)
 	}
 	return Message{
 		Message: outbox.Message{
@@ -105,7 +103,7 @@ func settlement(items []*window.Item, archive bool) dialect.Settlement {
 			*expired = append(*expired, it.Row.Ref())
 		case window.Shelved:
 			f := dialect.Failure{Ref: it.Row.Ref(), Attempts: it.Row.Attempts, Delay: it.Delay, Blocking: it.Row.KeyHash.Valid}
-			f.Reason = cmp.Or(it.Row.LastReason, lastreason.ShelvedText)
+			f.Reason = cmp.Or(it.Row.LastReason, frozen.ShelvedText)
 			if it.Err != nil { // its batch has failed
 				f.Reason = reason(it.Err)
 			}

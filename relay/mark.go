@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -29,12 +29,12 @@ func (d *driver) markWatched(h *hold, q *window.Queue, items []*window.Item) {
 	for _, it := range items {
 		it.Watched = true // a marked message must not follow an unmarked one, which may be left
 		if needsMark(it) {
-			m.add(it, withReason(it, lastreason.BegunText))
+			m.add(it, withReason(it, frozen.BegunText))
 		}
 	}
 	if !q.Flow.Single() { // otherwise the next calls may not come soon
 		for _, it := range q.Upcoming(items, d.relay.batch.Rows/marksPerBatch, needsMark) {
-			m.add(it, withReason(it, lastreason.BegunText))
+			m.add(it, withReason(it, frozen.BegunText))
 		}
 	}
 	d.attach(h, m)
@@ -43,7 +43,7 @@ func (d *driver) markWatched(h *hold, q *window.Queue, items []*window.Item) {
 // markSuspect prepares the mark of a suspect that goes alone. It spends an attempt.
 func (d *driver) markSuspect(h *hold, it *window.Item) {
 	rules := d.cfg.rules(it.Flow.Class)
-	f := withReason(it, lastreason.CrashedText)
+	f := withReason(it, frozen.CrashedText)
 	f.Attempts++
 	f.Delay = d.relay.dice.Retry(f.Attempts, rules.RetryMin, rules.RetryMax)
 	var m marking
@@ -55,11 +55,11 @@ func (d *driver) markSuspect(h *hold, it *window.Item) {
 func (d *driver) markGroup(h *hold, q *window.Queue, group []*window.Item) {
 	var m marking
 	for _, it := range group {
-		m.add(it, withReason(it, lastreason.BegunText))
+		m.add(it, withReason(it, frozen.BegunText))
 	}
 	for _, it := range q.Upcoming(group, math.MaxInt, mayShareCall) {
 		if !it.Marked() {
-			m.add(it, withReason(it, lastreason.UnreleasedText))
+			m.add(it, withReason(it, frozen.UnreleasedText))
 		}
 	}
 	d.attach(h, m)
@@ -113,7 +113,7 @@ func withReason(it *window.Item, reason string) dialect.Failure {
 
 // unmark returns what takes back the mark of a message that is held again. It would be a suspect otherwise.
 func unmark(it *window.Item) dialect.Failure {
-	return withReason(it, cmp.Or(it.Row.LastReason, lastreason.UnreleasedText))
+	return withReason(it, cmp.Or(it.Row.LastReason, frozen.UnreleasedText))
 }
 
 // storeMarks stores marks in one transaction.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -110,8 +110,8 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 
 // failedBefore reports whether a message was parked because a try of its own had failed.
 func failedBefore(it *window.Item) bool {
-	switch lastreason.Parse(it.Row.LastReason) {
-	case lastreason.None, lastreason.Shelved, lastreason.SetAside:
+	switch frozen.KindOf(it.Row.LastReason) {
+	case frozen.NoReason, frozen.Shelved, frozen.SetAside:
 		return false
 	default:
 		return !it.Watched

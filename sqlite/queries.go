@@ -2,7 +2,7 @@ package sqlite
 
 import (
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/donereason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -544,7 +544,7 @@ RETURNING key_hash`
 const discardSQL = `
 INSERT INTO {done} (` + content + `, attempts, outcome, reason)
 SELECT ` + content + `, attempts, 'discarded',
-  iif(state = 'scheduled', '` + donereason.DueMark + `' || available_at, reason)
+  iif(state = 'scheduled', '` + frozen.DueMark + `' || available_at, reason)
 FROM {parked}
 WHERE +lane = ?1 AND pos IN (SELECT value FROM json_each(?2))
 ORDER BY seq, pos`

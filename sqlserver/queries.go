@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/donereason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -677,7 +677,7 @@ FROM ` + refList + ` AS n
 ` + parkedOf
 
 var discardSQL = discardParked(`
-    CASE WHEN p.state = 'scheduled' THEN CAST(CONCAT('` + donereason.DueMark + `', ` + micros1970(`p.available_at`) + `) AS varbinary(2000)) ELSE p.reason END`)
+    CASE WHEN p.state = 'scheduled' THEN CAST(CONCAT('` + frozen.DueMark + `', ` + micros1970(`p.available_at`) + `) AS varbinary(2000)) ELSE p.reason END`)
 
 // discardParked returns the statement that copies parked rows to done as discarded.
 func discardParked(reason string) string {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -144,7 +144,7 @@ func TestPaceHidesOnlyItsBacklog(t *testing.T) {
 		if err := uitest.Operator(t, ob, "").Pace(t.Context(), scope, 50); err != nil {
 			t.Fatal(err)
 		}
-		for reason, wantAge := range map[string]bool{"503": true, lastreason.ShelvedText: false} {
+		for reason, wantAge := range map[string]bool{"503": true, frozen.ShelvedText: false} {
 			await.True(t, fmt.Sprintf("an age (%v) with the reason %q and the pace %s", wantAge, reason, scope), func() bool {
 				_, err := ob.DB().ExecContext(t.Context(), "UPDATE outbox_parked SET reason = ?, available_at = ?", reason, time.Now().Add(-time.Second).UnixMicro())
 				if err != nil {

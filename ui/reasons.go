@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 const (
@@ -44,7 +44,7 @@ func (p *Page) viewReasons(ctx context.Context) (reasonSample, error) {
 	some, err := p.box.Store().Stats(ctx, p.box.DB(), 1)
 	for i, a := range all {
 		mayBeShelved := a.State == outbox.Retry && some.Shelved > 0
-		if mayBeShelved && (lastreason.Parse(a.Reason) == lastreason.Shelved || some.Retry == 0) {
+		if mayBeShelved && (frozen.KindOf(a.Reason) == frozen.Shelved || some.Retry == 0) {
 			all[i].State = outbox.Shelved
 		}
 	}

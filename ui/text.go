@@ -16,7 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/text"
 )
@@ -43,7 +43,7 @@ var functions = template.FuncMap{
 
 // failureOf returns a message's reason, unless it only says that the message was shelved or has expired.
 func failureOf(reason string) string {
-	if lastreason.Parse(reason) == lastreason.Shelved || reason == dialect.ExpiredReason {
+	if frozen.KindOf(reason) == frozen.Shelved || reason == dialect.ExpiredReason {
 		return ""
 	}
 	return reason

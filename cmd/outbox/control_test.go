@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
@@ -56,7 +56,7 @@ func TestIncident(t *testing.T) {
 	ageAll(s)
 	s.Says(cli.ExitOK, "status", "retry 0 shelved 2 held 3", `PAUSED topic "payments": paused`)
 	s.Says(cli.ExitOK, "health --max-held 0 --max-retry 0", "healthy", `topic "payments": paused`, "shelved 2")
-	s.Says(cli.ExitOK, "parked --state shelved --older-than 1h", "shelved a payments", "shelved b payments", lastreason.ShelvedText)
+	s.Says(cli.ExitOK, "parked --state shelved --older-than 1h", "shelved a payments", "shelved b payments", frozen.ShelvedText)
 	s.Says(cli.ExitOK, "find --key a", "shelved", "held")
 	s.Says(cli.ExitUsage, "requeue --state shelved", "resume the messages")
 	s.Says(cli.ExitUsage, "requeue --state x", "use scheduled, retry, held or dead")

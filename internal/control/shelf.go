@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/donereason"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // ShelfDelay returns the delay that puts a retry on a shelf. The database adds its own time, so a shelf's rows are
@@ -46,22 +45,22 @@ func Shelves(ctx context.Context, c dialect.Controller, db dialect.DB, owner str
 // Show turns a stored state into the one that users see: a retry may be shelved, and a discarded message expired.
 func Show(state *string, dueIn *sql.Null[time.Duration], reason *string) {
 	if *state == dialect.Discarded {
-		*reason = donereason.Parse(*reason).Text
+		*reason = frozen.ParseDoneReason(*reason).Text
 	}
 	switch {
 	case *state == dialect.Retry && dueIn.V > dialect.MaxDelay:
 		*state, *dueIn = dialect.Shelved, sql.Null[time.Duration]{}
 	case *state == dialect.Discarded && *reason == dialect.ExpiredReason:
 		*state = dialect.Expired
-	case *state == dialect.Published && lastreason.Parse(*reason) == lastreason.Crashed:
+	case *state == dialect.Published && frozen.KindOf(*reason) == frozen.Crashed:
 		*reason = "" // older relays store it before any watched call
-	case (*state == dialect.Published || *state == dialect.Discarded) && !lastreason.Parse(*reason).IsFailure():
+	case (*state == dialect.Published || *state == dialect.Discarded) && !frozen.KindOf(*reason).IsFailure():
 		*reason = "" // a relay's note no longer applies
 	}
 }
 
 // ShowStanding applies [Show] to s, and notes a recovery.
 func ShowStanding(s *dialect.Standing) {
-	s.Recovered = s.State == dialect.Discarded && donereason.Parse(s.Reason).Recovered
+	s.Recovered = s.State == dialect.Discarded && frozen.ParseDoneReason(s.Reason).Recovered
 	Show(&s.State, &s.DueIn, &s.Reason)
 }

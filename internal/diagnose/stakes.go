@@ -4,7 +4,7 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/outbox-suite/outbox/internal/laneowner"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -33,7 +33,7 @@ func (f *Facts) PlanIn(ctx context.Context, tx *sql.Tx, moved func(context.Conte
 			return Work{}, err
 		}
 		for _, owner := range owners {
-			if laneowner.IsMove(owner.V) {
+			if frozen.IsMove(owner.V) {
 				f.Holder = owner.V
 			}
 		}

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/trail"
 )
 
@@ -82,7 +82,7 @@ type SplitError struct {
 	Conflict bool
 }
 
-func (e *SplitError) Error() string { return lastreason.SplitPrefix + ": " + e.Cause }
+func (e *SplitError) Error() string { return frozen.SplitPrefix + ": " + e.Cause }
 
 // A LaterError asks for another try after Delay. It costs no attempt.
 type LaterError struct {

@@ -11,8 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/expiry"
-	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -35,7 +34,7 @@ func (s *Source) copyable(ctx context.Context, q *Request, rows []Row) (kept []R
 		if err != nil {
 			return nil, err
 		}
-		repeats := r.State == dialect.Published && headers[reserved.ReplayOf] != ""
+		repeats := r.State == dialect.Published && headers[frozen.ReplayOfHeader] != ""
 		if headers != nil && (!repeats || len(q.IDs) > 0) {
 			kept = append(kept, r)
 		}
@@ -96,8 +95,8 @@ func (s *Source) copyOf(ctx context.Context, q *Request, r *Row) (m dialect.Mess
 	if headers == nil {
 		return m, false, err
 	}
-	delete(headers, expiry.Header)
-	headers[reserved.ReplayOf] = uuid.UUID(r.ID).String()
+	delete(headers, frozen.ExpiryHeader)
+	headers[frozen.ReplayOfHeader] = uuid.UUID(r.ID).String()
 	encoded, err := json.Marshal(headers)
 	id := q.copyIDs(r)[0]
 	m = dialect.Message{

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 func TestControlsExplainOnlyTheirOwnWaits(t *testing.T) {
@@ -55,14 +55,14 @@ func TestControlsExplainOnlyTheirOwnWaits(t *testing.T) {
 		"paced and just unshelved":      {paced, draining, retryA, true, retry("down", 0), OK},
 		"paced and gone at once":        {paced, draining, nil, true, nil, OK},
 		"the last of a pace":            {paced, stats{Retry: 1, Held: 9}, nil, true, nil, OK},
-		"left another shelf":            {paced, draining, retryB, true, retry(lastreason.ShelvedText, 0), OK},
+		"left another shelf":            {paced, draining, retryB, true, retry(frozen.ShelvedText, 0), OK},
 		"paced, too many to search":     {paced, draining, retryA, true, nil, OK},
 		"was held behind a paced one":   {paced, draining, retryB, true, retry("", 0), OK},
 		"paced and failing":             {paced, draining, retryA, true, retry("down", time.Second), Late},
 		"an outage below the pace":      {paced, stats{Retry: 1, Held: 9}, retryA, true, retry("down", 0), Late},
 		"an outage beside a backlog":    {list{{Rate: 1}}, draining, retryB, true, retry("down", 0), Late},
 		"an outage, too many to search": {paced, stats{Retry: 1, Shelved: 9, OldestReady: time.Minute}, retryA, true, nil, Late},
-		"paced and watched":             {paced, stats{Retry: 1}, retryA, true, retry(lastreason.BegunText, 0), OK},
+		"paced and watched":             {paced, stats{Retry: 1}, retryA, true, retry(frozen.BegunText, 0), OK},
 		"paced and overdue":             {paced, draining, retryA, true, retry("", -10*time.Second), Late},
 		"paced without a relay":         {paced, few, readyA, false, nil, Late},
 		"a longest age explains none":   {list{{MaxAge: time.Hour}}, draining, retryA, true, retry("", 0), Late},

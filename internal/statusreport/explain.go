@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 const (
@@ -103,7 +103,7 @@ func (c Controls) explainsRetries(topic string, s outbox.Stats, waits Waits, fin
 		case c.pauses(m.Topic, m.Type):
 		case m.DueIn.V < -overdue:
 			return false
-		case !lastreason.Parse(m.Reason).IsFailure(): // the attempts cannot tell, since an outage spends none
+		case !frozen.KindOf(m.Reason).IsFailure(): // the attempts cannot tell, since an outage spends none
 		case m.DueIn.V > 0, !mayBeUnshelved:
 			return false
 		default:

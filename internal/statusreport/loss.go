@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // A Loss is a receiver's notice about lost messages. It stays until an operator discards it.
@@ -31,12 +31,12 @@ func ReadLosses(ctx context.Context, o *outbox.Outbox, counts outbox.Stats) ([]L
 	if counts.Scheduled == 0 {
 		return nil, nil
 	}
-	notices, err := o.Parked(ctx, outbox.Filter{Type: reserved.Lost, States: []string{outbox.Scheduled}}, 0, MostLosses)
+	notices, err := o.Parked(ctx, outbox.Filter{Type: frozen.LostType, States: []string{outbox.Scheduled}}, 0, MostLosses)
 	losses := make([]Loss, len(notices))
 	for i, n := range notices {
 		var headers map[string]string
 		_, _ = json.Unmarshal(n.Payload, &losses[i]), json.Unmarshal([]byte(n.Headers), &headers) // a damaged notice still shows
-		losses[i] = Loss{n.ID, n.Topic, n.CreatedAt, losses[i].Messages, headers[reserved.Reason]}
+		losses[i] = Loss{n.ID, n.Topic, n.CreatedAt, losses[i].Messages, headers[frozen.ReasonHeader]}
 	}
 	return losses, err
 }

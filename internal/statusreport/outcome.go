@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // Outcomes names the messages that an outbox stores as published. A consumer has handled or ignored those.
@@ -42,7 +42,7 @@ func (o Outcomes) Word(ctx context.Context, id uuid.UUID, state string) string {
 	}
 	// An ignored message has only its receipt, but so has one that a relay without handlers has passed on.
 	if err == nil && o.hasHandlers {
-		received, _ := o.box.Store().Recorded(ctx, o.box.DB(), reserved.Receipts, id.String())
+		received, _ := o.box.Store().Recorded(ctx, o.box.DB(), frozen.Receipts, id.String())
 		if received {
 			return "ignored"
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // The states of a message that a consumer's outbox does not hold.
@@ -42,7 +42,7 @@ func ReadReceipts(ctx context.Context, o *outbox.Outbox, ids []uuid.UUID) Receip
 	for _, id := range ids {
 		var recorded bool
 		var err error
-		for _, name := range reserved.Names(o.Tables().Prefix, c.Name) {
+		for _, name := range frozen.ConsumerNames(o.Tables().Prefix, c.Name) {
 			if !recorded && err == nil {
 				recorded, err = o.Store().Recorded(ctx, o.DB(), name, id.String())
 			}

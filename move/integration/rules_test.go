@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/move"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -66,7 +66,7 @@ func shelve(t *testing.T, box *outbox.Outbox, shelf int) {
 		must(t, err)
 		var s dialect.Settlement
 		for i := range rows {
-			s.Failed = append(s.Failed, dialect.Failure{Ref: rows[i].Ref(), Blocking: true, Delay: control.ShelfDelay(shelf, time.Now()), Reason: lastreason.ShelvedText})
+			s.Failed = append(s.Failed, dialect.Failure{Ref: rows[i].Ref(), Blocking: true, Delay: control.ShelfDelay(shelf, time.Now()), Reason: frozen.ShelvedText})
 		}
 		lease := dialect.Lease{Lane: l.Lane, Owner: "relay", Epoch: epoch}
 		_, err = store.Settle(ctx, db, lease, time.Hour, s)

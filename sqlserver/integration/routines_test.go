@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance"
-	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
@@ -71,7 +71,7 @@ func TestRoutinesReadZones(t *testing.T) {
 			_, err := e.Enqueue(t.Context(), tx, optional.RoutineCall{Topic: text, Type: text, Headers: `{"expirytime": "` + value + `"}`})
 			_ = tx.Rollback()                                    // a refusal may have ended it
 			readable := want || value == "2099-01-31T12:00:00Z " // a relay ignores the space
-			f.Is("accepted and readable: "+value, []bool{err == nil, !expiry.Parse(value).IsZero()}, []bool{want, readable})
+			f.Is("accepted and readable: "+value, []bool{err == nil, !frozen.ParseExpiry(value).IsZero()}, []bool{want, readable})
 			if err != nil {
 				f.Says(err, "RFC 3339")
 			}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/donereason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -158,7 +158,7 @@ func scan(rows *sql.Rows, columns int) (Row, error) {
 	r.Key, r.KeyHash = sql.Null[string]{V: string(key), Valid: hash.Valid}, hash.Int64
 	r.Reason, r.Due = string(reason), due.Int64
 	if r.State == dialect.Discarded {
-		parsed := donereason.Parse(r.Reason)
+		parsed := frozen.ParseDoneReason(r.Reason)
 		r.Reason, r.Due = parsed.Text, parsed.Due
 		r.Recovered = parsed.Recovered
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/donereason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -95,7 +95,7 @@ func (t *Tables) mark(ctx context.Context, tx *sql.Tx, rows []Row) error {
 	for _, part := range group(rows, func(r Row) string { return r.Reason }) {
 		b := t.binds()
 		update := "UPDATE {done}" + t.hint(dialect.DoneTable, false)
-		update += " SET reason = " + b.reason(donereason.Recovered(part[0].Reason)) + " WHERE " + b.done(part)
+		update += " SET reason = " + b.reason(frozen.RecoveredReason(part[0].Reason)) + " WHERE " + b.done(part)
 		if err := sqlstore.Exec(ctx, tx, t.e.Expand(update), b.args...); err != nil {
 			return err
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
@@ -92,21 +92,21 @@ func deadline(f *storetest.Fixture) {
 		{far, optional.RoutineCall{Key: key, Revision: 1}, "revision"},
 		{far, optional.RoutineCall{Key: key, Revisions: true}, "revision"},
 	} {
-		c.call.Headers = fmt.Sprintf(`{"a": "b", %q: %q}`, expiry.Header, c.value)
+		c.call.Headers = fmt.Sprintf(`{"a": "b", %q: %q}`, frozen.ExpiryHeader, c.value)
 		_, err := enqueue(f, c.call)
 		f.Is(fmt.Sprintf("%+v is accepted (error: %v)", c.call, err), err == nil, c.refusal == "")
 		if err == nil {
 			written++
-			f.Is("a relay can read "+c.value, !expiry.Parse(c.value).IsZero(), true)
+			f.Is("a relay can read "+c.value, !frozen.ParseExpiry(c.value).IsZero(), true)
 			continue
 		}
-		f.Says(err, "outbox: ", expiry.Header, c.refusal)
+		f.Says(err, "outbox: ", frozen.ExpiryHeader, c.refusal)
 		f.Is("the error quotes "+c.value, c.value != "" && strings.Contains(err.Error(), c.value), false)
 	}
 	f.Is("messages", f.Count(`SELECT COUNT(*) FROM {ready}`)+f.Count(`SELECT COUNT(*) FROM {parked}`), written)
 	f.Is("keys with a revision", f.Count(`SELECT COUNT(*) FROM {revision}`), 0)
 
-	_, err = enqueue(f, optional.RoutineCall{Key: key, Revision: 1, Headers: `{"` + expiry.Header + `": null}`})
+	_, err = enqueue(f, optional.RoutineCall{Key: key, Revision: 1, Headers: `{"` + frozen.ExpiryHeader + `": null}`})
 	f.OK(err)
 }
 

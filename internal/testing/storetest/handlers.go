@@ -13,8 +13,8 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -151,7 +151,7 @@ func testReplayNewIDs(f *Fixture) {
 	var got []string
 	consumer.Handle(c, Counted, func(ctx context.Context, _ *sql.Tx, n int) error {
 		if m := consumer.Message(ctx); m.Key == "k" {
-			got = append(got, fmt.Sprint(n, " ", m.Headers[reserved.ReplayOf]))
+			got = append(got, fmt.Sprint(n, " ", m.Headers[frozen.ReplayOfHeader]))
 		}
 		return nil
 	})

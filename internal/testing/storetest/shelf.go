@@ -12,7 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/lastreason"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
@@ -30,7 +30,7 @@ func (f *Fixture) shelveRows(lease dialect.Lease, shelf int, rows ...dialect.Ref
 	var s dialect.Settlement
 	delay := control.ShelfDelay(shelf, f.clock())
 	for _, row := range rows {
-		s.Failed = append(s.Failed, dialect.Failure{Ref: row, Delay: delay, Blocking: true, Reason: lastreason.ShelvedText})
+		s.Failed = append(s.Failed, dialect.Failure{Ref: row, Delay: delay, Blocking: true, Reason: frozen.ShelvedText})
 	}
 	f.settleOnly(lease, s)
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -183,7 +183,7 @@ func (l *ledger) deliver(numbers ...int) {
 // unstore takes back the last delivery.
 func (l *ledger) unstore() {
 	l.f.Exec(`DELETE FROM {ready}`)
-	l.forget(reserved.Receipts, l.ids...)
+	l.forget(frozen.Receipts, l.ids...)
 }
 
 func (l *ledger) forget(name string, ids ...uuid.UUID) {

@@ -20,7 +20,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/media"
 )
 
@@ -183,7 +183,7 @@ func tellSurprises(p *cli.Process, old *outbox.Parked, file, payload []byte) {
 	}
 	var headers map[string]string
 	_ = json.Unmarshal([]byte(old.Headers), &headers) // the edit has checked them
-	deadline := expiry.Parse(headers[expiry.Header])
+	deadline := frozen.ParseExpiry(headers[frozen.ExpiryHeader])
 	tooLate := !deadline.IsZero() && deadline.Before(time.Now()) && old.Replay == 0
 	if tooLate {
 		p.Tell("the message's deadline has passed, so it expires: replay it afterwards to send it anyway\n")

@@ -1,17 +1,13 @@
-// Package lastreason parses the reason that is stored with a parked message.
-//
-// Most reasons are the text of an error. A few are notes from one relay to the next, which acts on them.
-// Relays of other releases read and write those too, so they are stored data: never reword one.
-package lastreason
+package frozen
 
 import "strings"
 
-// A Kind says what a reason means to a relay.
-type Kind uint8
+// A ReasonKind says what a reason means to a relay.
+type ReasonKind uint8
 
 const (
-	// None means that the message has no reason.
-	None Kind = iota
+	// NoReason means that the message has no reason.
+	NoReason ReasonKind = iota
 	// Failed means that a try has failed. It is the kind of any other text.
 	Failed
 	// Shelved means that an operator's rule has kept back a message that has never failed.
@@ -45,11 +41,11 @@ const (
 	RequeuedPrefix = "undecodable, and waits an hour for a running receiver to decode it again: "
 )
 
-// Parse returns the kind of a stored reason.
-func Parse(reason string) Kind {
+// KindOf returns the kind of a stored reason.
+func KindOf(reason string) ReasonKind {
 	switch {
 	case reason == "":
-		return None
+		return NoReason
 	case reason == ShelvedText:
 		return Shelved
 	case reason == UnreleasedText:
@@ -70,9 +66,9 @@ func Parse(reason string) Kind {
 }
 
 // IsFailure reports whether the reason tells an operator of a failure, and is not just a relay's note.
-func (k Kind) IsFailure() bool {
+func (k ReasonKind) IsFailure() bool {
 	switch k {
-	case None, Shelved, Unreleased, Begun:
+	case NoReason, Shelved, Unreleased, Begun:
 		return false
 	default:
 		return true

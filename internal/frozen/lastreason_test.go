@@ -1,4 +1,4 @@
-package lastreason
+package frozen
 
 import "testing"
 
@@ -6,10 +6,10 @@ import "testing"
 func TestTextsAreFrozen(t *testing.T) {
 	for _, tt := range []struct {
 		written, stored string
-		kind, withCause Kind
+		kind, withCause ReasonKind
 		failure         bool
 	}{
-		{"", "", None, Failed, false},
+		{"", "", NoReason, Failed, false},
 		{ShelvedText, "it waits for a pause or a pace", Shelved, Failed, false},
 		{UnreleasedText, "its lane was not released", Unreleased, Failed, false},
 		{BegunText, "a try began after its lane was taken over", Begun, Failed, false},
@@ -21,13 +21,13 @@ func TestTextsAreFrozen(t *testing.T) {
 		if tt.written != tt.stored {
 			t.Errorf("relays write %q, but released ones read %q", tt.written, tt.stored)
 		}
-		for text, want := range map[string]Kind{
+		for text, want := range map[string]ReasonKind{
 			tt.stored:                    tt.kind,
 			tt.stored + ": a cause":      tt.withCause,
 			"a broker says " + tt.stored: Failed,
 		} {
-			if got := Parse(text); got != want {
-				t.Errorf("Parse(%q) = %d, want %d", text, got, want)
+			if got := KindOf(text); got != want {
+				t.Errorf("KindOf(%q) = %d, want %d", text, got, want)
 			}
 		}
 		if got := tt.kind.IsFailure(); got != tt.failure {

@@ -1,5 +1,4 @@
-// Package laneowner tells a move from a relay by the name of a lane's owner.
-package laneowner
+package frozen
 
 import (
 	"strings"

@@ -1,4 +1,4 @@
-package reserved
+package frozen
 
 import (
 	"crypto/sha256"
@@ -22,7 +22,7 @@ func ViaMark(identity, id string) string {
 	return Digest(identity + id)
 }
 
-// HasViaMark reports whether the header [Via] has the mark.
+// HasViaMark reports whether the header [ViaHeader] has the mark.
 func HasViaMark(headers map[string]string, mark string) bool {
-	return slices.Contains(strings.Fields(headers[Via]), mark)
+	return slices.Contains(strings.Fields(headers[ViaHeader]), mark)
 }

@@ -1,0 +1,31 @@
+package frozen
+
+import (
+	"maps"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/timestamp"
+)
+
+// ExpiryHeader has the name of the CloudEvents attribute, so it travels as that attribute.
+const ExpiryHeader = "expirytime"
+
+// FormatExpiry returns the header's value for a deadline.
+func FormatExpiry(deadline time.Time) string { return deadline.UTC().Format(time.RFC3339Nano) }
+
+// WithExpiry returns a copy of headers that has the deadline.
+func WithExpiry(headers map[string]string, deadline time.Time) map[string]string {
+	all := make(map[string]string, len(headers)+1)
+	maps.Copy(all, headers)
+	all[ExpiryHeader] = FormatExpiry(deadline)
+	return all
+}
+
+// ParseExpiry returns the deadline in the header's value, or the zero time if [timestamp.Parse] refuses it.
+func ParseExpiry(value string) time.Time {
+	if value == "" { // most messages have none
+		return time.Time{}
+	}
+	deadline, _ := timestamp.Parse(value)
+	return deadline
+}

@@ -1,0 +1,41 @@
+package frozen
+
+import "slices"
+
+// Receipts is the consumer name of a receiver's records in the inbox. It is the same for all
+// receivers, so that a message is stored once even if it comes by two ways.
+const Receipts = "outbox.received"
+
+// ConsumerNames returns the consumer names under which the inbox may have a received message: [Receipts], and then those of
+// a handler's record, which may replace the receipt. A search in this order misses no replacement.
+//
+// Only a consumer that is named as the prefix drops receipts. But a move may have changed the prefix since.
+func ConsumerNames(prefix, consumer string) []string {
+	return slices.Compact([]string{Receipts, prefix, consumer})
+}
+
+const (
+	// UndecodableType is the type of what a receiver could not decode. A relay makes such a message dead.
+	UndecodableType = "outbox.undecodable"
+	// LostType is the type of a notice about lost messages. A notice stays scheduled until an operator discards it.
+	LostType = "outbox.lost"
+	// ReasonHeader is the header that says why a message could not be decoded, or what was lost.
+	ReasonHeader = "outbox-reason"
+	// DeliveryHeader is the header that holds an undecodable message as the broker had it, except for its body.
+	DeliveryHeader = "outbox-delivery"
+)
+
+// Redecodes reports whether a receiver can decode an undecodable message again. Older releases kept no
+// [DeliveryHeader], but a plain message needs none.
+func Redecodes(headers map[string]string) bool {
+	return headers[DeliveryHeader] != "" || headers[ReasonHeader] == "it is not a CloudEvent: to accept plain messages, give --plain or set Plain"
+}
+
+// ReplayOfHeader is the header of a message that an operator has replayed under a new id. It holds the original id.
+const ReplayOfHeader = "replayof"
+
+// EditedHeader is the header that counts how often operators have replaced a message's payload.
+const EditedHeader = "outboxedited"
+
+// ViaHeader is the header that has a mark for each outbox that has received a message.
+const ViaHeader = "originvia"
