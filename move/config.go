@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // Config configures a move. The zero value works. A resumed move keeps its original Name and Done.
@@ -119,17 +120,14 @@ type Report struct {
 }
 
 func (r *Report) add(table dialect.Table, records []dialect.Record) {
-	states := map[string]*int64{dialect.Scheduled: &r.Scheduled, dialect.Retry: &r.Retry, dialect.Held: &r.Held, dialect.Dead: &r.Dead}
+	states := map[string]*int64{dialect.Scheduled: &r.Scheduled, dialect.Retry: &r.Retry, dialect.Shelved: &r.Shelved, dialect.Held: &r.Held, dialect.Dead: &r.Dead}
 	count := map[dialect.Table]*int64{
 		dialect.ReadyTable: &r.Ready, dialect.DoneTable: &r.Done, dialect.RevisionTable: &r.Revisions,
 		dialect.InboxTable: &r.Inbox, dialect.ProgressTable: &r.Progress, dialect.AuditTable: &r.Audit,
 	}[table]
 	for i := range records {
-		if records[i].State == dialect.Retry && !time.UnixMicro(records[i].AvailableAt).Before(dialect.ShelfStart(0)) {
-			r.Shelved++
-		} else {
-			*cmp.Or(count, states[records[i].State], &r.Dead)++
-		}
+		state := frozen.Decode(frozen.Stored{State: records[i].State, Due: records[i].AvailableAt}).State
+		*cmp.Or(count, states[state], &r.Dead)++
 		r.Bytes += int64(len(records[i].Headers) + len(records[i].Payload))
 	}
 }

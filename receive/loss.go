@@ -17,9 +17,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
-// never is the delay of a notice. No relay of any release delivers a scheduled message, and every move and backup keeps it.
-const never = 50 * 365 * 24 * time.Hour
-
 // rememberedLosses is how many losses a receiver remembers, to count each once even if it has no notice of its own.
 const rememberedLosses = 1000
 
@@ -40,7 +37,7 @@ func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error)
 	payload, _ := json.Marshal(map[string]int64{"messages": loss.Messages}) //nolint:errchkjson // numbers always encode
 	notice := outbox.Message{
 		ID: noticeID, Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: frozen.LostType,
-		Payload: payload, Headers: map[string]string{frozen.ReasonHeader: reason}, Delay: never,
+		Payload: payload, Headers: map[string]string{frozen.ReasonHeader: reason}, Delay: frozen.LossDelay,
 	}
 	fresh, err := r.writeWithRetry(ctx, []message{{Message: notice}}, nil)
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/text"
@@ -43,7 +42,7 @@ var functions = template.FuncMap{
 
 // failureOf returns a message's reason, unless it only says that the message was shelved or has expired.
 func failureOf(reason string) string {
-	if frozen.KindOf(reason) == frozen.Shelved || reason == dialect.ExpiredReason {
+	if frozen.OnlyNamesState(reason) {
 		return ""
 	}
 	return reason

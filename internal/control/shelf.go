@@ -44,23 +44,10 @@ func Shelves(ctx context.Context, c dialect.Controller, db dialect.DB, owner str
 
 // Show turns a stored state into the one that users see: a retry may be shelved, and a discarded message expired.
 func Show(state *string, dueIn *sql.Null[time.Duration], reason *string) {
-	if *state == dialect.Discarded {
-		*reason = frozen.ParseDoneReason(*reason).Text
-	}
-	switch {
-	case *state == dialect.Retry && dueIn.V > dialect.MaxDelay:
-		*state, *dueIn = dialect.Shelved, sql.Null[time.Duration]{}
-	case *state == dialect.Discarded && *reason == dialect.ExpiredReason:
-		*state = dialect.Expired
-	case *state == dialect.Published && frozen.KindOf(*reason) == frozen.Crashed:
-		*reason = "" // older relays store it before any watched call
-	case (*state == dialect.Published || *state == dialect.Discarded) && !frozen.KindOf(*reason).IsFailure():
-		*reason = "" // a relay's note no longer applies
-	}
+	s := dialect.Standing{State: *state, DueIn: *dueIn, Reason: *reason}
+	frozen.DecodeStanding(&s)
+	*state, *dueIn, *reason = s.State, s.DueIn, s.Reason
 }
 
 // ShowStanding applies [Show] to s, and notes a recovery.
-func ShowStanding(s *dialect.Standing) {
-	s.Recovered = s.State == dialect.Discarded && frozen.ParseDoneReason(s.Reason).Recovered
-	Show(&s.State, &s.DueIn, &s.Reason)
-}
+func ShowStanding(s *dialect.Standing) { frozen.DecodeStanding(s) }

@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// ViaHeader is the header that has a mark for each outbox that has received a message.
+const ViaHeader = "originvia"
+
 // Digest shortens an outbox's identity. Messages store the result, so it must never change.
 func Digest(s string) string {
 	sum := sha256.Sum256([]byte(s))

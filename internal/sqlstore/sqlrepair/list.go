@@ -156,11 +156,7 @@ func scan(rows *sql.Rows, columns int) (Row, error) {
 	r.Seq, r.Revision = seq.Int64, revision.Int64
 	r.Topic, r.Type = string(topic), string(kind)
 	r.Key, r.KeyHash = sql.Null[string]{V: string(key), Valid: hash.Valid}, hash.Int64
-	r.Reason, r.Due = string(reason), due.Int64
-	if r.State == dialect.Discarded {
-		parsed := frozen.ParseDoneReason(r.Reason)
-		r.Reason, r.Due = parsed.Text, parsed.Due
-		r.Recovered = parsed.Recovered
-	}
+	d := frozen.Decode(frozen.Stored{State: r.State, Reason: string(reason), Due: due.Int64})
+	r.Reason, r.Due, r.Recovered = d.Unmarked, d.Due, d.Recovered
 	return r, nil
 }

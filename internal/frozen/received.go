@@ -1,6 +1,9 @@
 package frozen
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Receipts is the consumer name of a receiver's records in the inbox. It is the same for all
 // receivers, so that a message is stored once even if it comes by two ways.
@@ -25,17 +28,11 @@ const (
 	DeliveryHeader = "outbox-delivery"
 )
 
+// LossDelay is the delay of a notice. No relay of any release delivers a scheduled message, and every move and backup keeps it.
+const LossDelay = 50 * 365 * 24 * time.Hour
+
 // Redecodes reports whether a receiver can decode an undecodable message again. Older releases kept no
 // [DeliveryHeader], but a plain message needs none.
 func Redecodes(headers map[string]string) bool {
 	return headers[DeliveryHeader] != "" || headers[ReasonHeader] == "it is not a CloudEvent: to accept plain messages, give --plain or set Plain"
 }
-
-// ReplayOfHeader is the header of a message that an operator has replayed under a new id. It holds the original id.
-const ReplayOfHeader = "replayof"
-
-// EditedHeader is the header that counts how often operators have replaced a message's payload.
-const EditedHeader = "outboxedited"
-
-// ViaHeader is the header that has a mark for each outbox that has received a message.
-const ViaHeader = "originvia"

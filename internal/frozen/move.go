@@ -6,7 +6,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// IsMove reports whether the owner is a move, from this outbox or to it.
+// IsMove reports whether a lane's owner is no relay but a move, from this outbox or to it.
 func IsMove(owner string) bool {
 	return IsMoveAway(owner) || owner == dialect.MovingHere
 }

@@ -7,7 +7,13 @@ import (
 	"github.com/outbox-suite/outbox/internal/timestamp"
 )
 
-// ExpiryHeader has the name of the CloudEvents attribute, so it travels as that attribute.
+// ReplayOfHeader is the header of a message that an operator has replayed under a new id. It holds the original id.
+const ReplayOfHeader = "replayof"
+
+// EditedHeader is the header that counts how often operators have replaced a message's payload.
+const EditedHeader = "outboxedited"
+
+// ExpiryHeader holds a message's deadline. It has the name of the CloudEvents attribute, so it travels as that attribute.
 const ExpiryHeader = "expirytime"
 
 // FormatExpiry returns the header's value for a deadline.

@@ -2,7 +2,8 @@ package frozen
 
 import "strings"
 
-// A ReasonKind says what a reason means to a relay.
+// A ReasonKind says what a parked message's reason means to a relay. Most reasons are the text of an error.
+// A few are notes from one relay to the next, which acts on them.
 type ReasonKind uint8
 
 const (
