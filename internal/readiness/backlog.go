@@ -2,6 +2,7 @@ package readiness
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -15,6 +16,18 @@ const LookEvery = 10 * time.Second
 type Backlog struct {
 	Waits  bool // messages are ready or due
 	Stands bool // messages are ready, and no relay has made progress since the previous check
+}
+
+// Head returns a lane's first ready message, or nil. Its error quotes the driver, so no probe may show it.
+func Head(ctx context.Context, o *outbox.Outbox, lane int) (*dialect.Row, error) {
+	rows, err := o.Store().Ready(ctx, o.DB(), lane, 0, dialect.Limit{Rows: 1})
+	if err != nil {
+		return nil, fmt.Errorf("read lane %d: %w", lane, err)
+	}
+	if len(rows) == 0 {
+		return nil, nil //nolint:nilnil // an empty lane is no error
+	}
+	return &rows[0], nil
 }
 
 // Heads holds the id of each lane's first ready message. Unlike ages, the ids show progress even
@@ -31,12 +44,12 @@ func (h *Heads) Look(ctx context.Context, o *outbox.Outbox) (Backlog, error) {
 	}
 	now, moved := make(Heads), false
 	for lane := 0; waits && lane < o.Tables().Lanes; lane++ {
-		first, err := o.Store().Ready(ctx, o.DB(), lane, 0, dialect.Limit{Rows: 1})
+		first, err := Head(ctx, o, lane)
 		if err != nil {
 			return Backlog{}, err
 		}
-		if len(first) > 0 {
-			now[lane] = first[0].ID
+		if first != nil {
+			now[lane] = first.ID
 		}
 		if before, ok := (*h)[lane]; ok && now[lane] != before {
 			moved = true

@@ -3,25 +3,12 @@ package database
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
 	shellword "github.com/outbox-suite/outbox/internal/shell"
 )
-
-// Head returns a lane's first ready message, or nil.
-func Head(ctx context.Context, o *outbox.Outbox, lane int) (*dialect.Row, error) {
-	rows, err := o.Store().Ready(ctx, o.DB(), lane, 0, dialect.Limit{Rows: 1})
-	if err != nil {
-		return nil, fmt.Errorf("read lane %d: %w", lane, err)
-	}
-	if len(rows) == 0 {
-		return nil, nil //nolint:nilnil // an empty lane is no error
-	}
-	return &rows[0], nil
-}
 
 // Opened is an outbox with the result of inspecting its database.
 type Opened struct {

@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/readiness"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/statusreport"
@@ -312,7 +313,7 @@ func idleLanes(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer, d t
 // hasAgeless reports whether the first message of any of the lanes has an age that stays at or below 0.
 func hasAgeless(ctx context.Context, o *outbox.Outbox, lanes []int) (bool, error) {
 	for _, lane := range lanes {
-		first, err := database.Head(ctx, o, lane)
+		first, err := readiness.Head(ctx, o, lane)
 		if err != nil {
 			return false, err
 		}
@@ -320,7 +321,7 @@ func hasAgeless(ctx context.Context, o *outbox.Outbox, lanes []int) (bool, error
 			continue
 		}
 		time.Sleep(50 * time.Millisecond) // the message may be newer than the clock's last tick
-		if again, err := database.Head(ctx, o, lane); err != nil || again != nil && again.ID == first.ID && again.Age <= 0 {
+		if again, err := readiness.Head(ctx, o, lane); err != nil || again != nil && again.ID == first.ID && again.Age <= 0 {
 			return err == nil, err
 		}
 	}
