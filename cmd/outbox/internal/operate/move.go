@@ -121,8 +121,8 @@ func (r *moveRun) run(ctx context.Context, p *cli.Process) error {
 		return fmt.Errorf("target: %w", err)
 	}
 	defer done()
-	warnIfNotDurable(ctx, p, "source", from.Outbox)
-	warnIfNotDurable(ctx, p, "target", to)
+	warnIfNotDurable(p, "source", from.Found)
+	warnIfNotDurable(p, "target", to.Found)
 
 	progress := moveProgress{p: p, line: p.Progress()}
 	r.cfg.OnProgress = func(at move.Progress) {
@@ -132,11 +132,11 @@ func (r *moveRun) run(ctx context.Context, p *cli.Process) error {
 	var report move.Report
 	switch {
 	case r.cancel:
-		err = move.Cancel(ctx, from.Outbox, to, r.cfg)
+		err = move.Cancel(ctx, from.Outbox, to.Outbox, r.cfg)
 	case r.dryRun:
-		report, err = move.Plan(ctx, from.Outbox, to, r.cfg)
+		report, err = move.Plan(ctx, from.Outbox, to.Outbox, r.cfg)
 	default:
-		report, err = move.Run(ctx, from.Outbox, to, r.cfg)
+		report, err = move.Run(ctx, from.Outbox, to.Outbox, r.cfg)
 	}
 	progress.line.Clear()
 	if err != nil {
@@ -146,14 +146,13 @@ func (r *moveRun) run(ctx context.Context, p *cli.Process) error {
 		return r.canceled(ctx, p, from, to)
 	}
 	if !r.dryRun {
-		tellAboutRoutines(ctx, p, from.Outbox, to)
+		tellAboutRoutines(ctx, p, from.Outbox, to.Outbox)
 	}
 	return r.print(p, report)
 }
 
 // warnIfNotDurable warns if a crash of one side could undo the end of a move.
-func warnIfNotDurable(ctx context.Context, p *cli.Process, side string, o *outbox.Outbox) {
-	in, _ := o.Inspect(ctx) // the move reports that error
+func warnIfNotDurable(p *cli.Process, side string, in dialect.Inspection) {
 	if slices.ContainsFunc(in.Warnings, diagnose.IsNotDurable) {
 		p.Tell("warning: the %s's commits are not durable at once, so its crash can undo the move's last steps: see docs/engines.md#durability\n", side)
 	}
@@ -179,14 +178,14 @@ func (r *moveRun) freeTarget(ctx context.Context, p *cli.Process) error {
 		return fmt.Errorf("target: %w", err)
 	}
 	defer done()
-	if err := move.Abandon(ctx, to, r.cfg); err != nil {
+	if err := move.Abandon(ctx, to.Outbox, r.cfg); err != nil {
 		return err
 	}
 	return r.say(p, "abandoned", "the target is open and holds no unfinished copy; a source that still exists stays fenced until you cancel")
 }
 
 // canceled describes the state of source and target after a cancellation.
-func (r *moveRun) canceled(ctx context.Context, p *cli.Process, from *database.Opened, to *outbox.Outbox) error {
+func (r *moveRun) canceled(ctx context.Context, p *cli.Process, from, to *database.Opened) error {
 	text := "the source is open, and this target holds no copy of it; a copy on any other target stays until you cancel with that one"
 	if now, err := from.Inspect(ctx); err == nil && len(now.Problems) > 0 {
 		text = "this target holds no copy of the source, but the source is not ready: " + cli.Printable(now.Problems[0])
@@ -207,7 +206,7 @@ func (r *moveRun) say(p *cli.Process, key, text string) error {
 }
 
 // openTarget opens the target. The environment's schema and lanes apply only to the source.
-func (r *moveRun) openTarget(ctx context.Context) (box *outbox.Outbox, done func(), err error) {
+func (r *moveRun) openTarget(ctx context.Context) (o *database.Opened, done func(), err error) {
 	to := r.to
 	to.Prefix = cmp.Or(to.Prefix, r.from.Prefix)
 	e, err := database.EngineOf(to.DSN)
@@ -235,19 +234,15 @@ func (r *moveRun) openTarget(ctx context.Context) (box *outbox.Outbox, done func
 		_ = db.Close()
 		remove()
 	}
-	o, failed := to.Bind(ctx, db, e)
-	switch {
-	case failed == nil:
-		box = o.Outbox
-	case r.cancel: // the source must open even if the target is down
-		box, err = outbox.New(db, e.Dialect(), outbox.Config{Schema: to.Schema, Prefix: to.Prefix, Lanes: to.Lanes})
-	default:
-		err = failed
+	o, err = to.Bind(ctx, db, e)
+	if err != nil && r.cancel { // the source must open even if the target is down
+		o = &database.Opened{Engine: e}
+		o.Outbox, err = outbox.New(db, e.Dialect(), outbox.Config{Schema: to.Schema, Prefix: to.Prefix, Lanes: to.Lanes})
 	}
 	if err != nil {
 		done()
 	}
-	return box, done, err
+	return o, done, err
 }
 
 var notInName = regexp.MustCompile(`[^\w .,:/\[\]-]`)
