@@ -184,7 +184,10 @@ func TestConformanceMistakes(t *testing.T) {
 	}
 	// A run that cannot start also leaves an existing report unchanged.
 	cmdtest.WriteFile(t, report, "of another run")
-	s.Fails(1, "", []string{"conformance", "--dsn", "sqlite:" + filepath.Join(dir, "no", "such.db"), "--scenario", "^Inbox/", "--report", report}, "unable to open")
+	said := s.Fails(1, "", []string{"conformance", "--dsn", "sqlite:" + filepath.Join(dir, "no", "such.db"), "--scenario", "^Inbox/", "--report", report}, "unable to open")
+	if strings.Count(said, "conformance: ") != 1 {
+		t.Errorf("the error is %q, want the command's name once", said)
+	}
 	if text := cmdtest.ReadFile(t, report); text != "of another run" {
 		t.Errorf("a run that could not start changed the report to %q", text)
 	}

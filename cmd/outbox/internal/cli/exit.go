@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/outbox-suite/outbox"
 )
@@ -48,23 +49,25 @@ var (
 
 // finish prints err and returns the exit code.
 func finish(ctx context.Context, p *Process, name string, err error) int {
+	if err == nil {
+		return ExitOK
+	}
+	text := strings.TrimPrefix(err.Error(), name+": ") // a package's error may begin with the command's name
 	stopped := SignalError{}
 	switch {
-	case err == nil:
-		return ExitOK
 	case errors.Is(err, ErrFinding):
 		return ExitFinding
 	case errors.Is(err, ErrInconclusive):
-		p.Tell("outbox %s: %v\n", name, err)
+		p.Tell("outbox %s: %v\n", name, text)
 		return exitInconclusive
 	case IsUsage(err), errors.Is(err, outbox.ErrInvalid):
-		p.Tell("outbox %s: %v\nRun `outbox %s --help` for its flags and an example.\n", name, err, name)
+		p.Tell("outbox %s: %v\nRun `outbox %s --help` for its flags and an example.\n", name, text, name)
 		return ExitUsage
 	case errors.As(context.Cause(ctx), &stopped):
-		p.Tell("outbox %s: %v: %v\n", name, stopped, err)
+		p.Tell("outbox %s: %v: %v\n", name, stopped, text)
 		return ExitSignal + int(stopped.Signal)
 	default:
-		p.Tell("outbox %s: %v\n", name, err)
+		p.Tell("outbox %s: %v\n", name, text)
 		return ExitFailed
 	}
 }
