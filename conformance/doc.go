@@ -31,3 +31,12 @@
 //   - recovered if it was delivered after a commit with an unknown outcome, which is
 //     allowed.
 package conformance
+
+// Where to change what:
+//
+//	scenario.go                 the list of scenarios; add a new one here
+//	promise_*.go                the scenarios, by promise and area
+//	guarantee.go                which scenarios prove which guarantee
+//	model.go                    what the suite expects of a repair
+//	watch.go                    whether a scenario is slow or broken
+//	internal/harness/delivery/  what counts as lost, repeated or out of order

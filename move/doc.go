@@ -20,3 +20,12 @@
 // claims both sides before it changes anything, and each change checks that claim. So a new
 // process can resume at once, and an old one that still runs stops with [ErrTakenOver].
 package move
+
+// Where to change what:
+//
+//	move.go                 the order of the steps
+//	side.go                 the state that each side stores
+//	identity.go             a target that is the source, or would hide it
+//	compare.go              the checksums of both sides
+//	rules.go, positions.go  the control entries that a move carries
+//	plan.go                 the dry run

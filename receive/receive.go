@@ -43,6 +43,21 @@
 // A receiver needs the roles for relays and consumers of `outbox schema --grants`.
 package receive
 
+// Where to change what:
+//
+//	run.go, session.go   the loop around a source, and the sink that the source gets
+//	publish.go           messages that come straight from a relay
+//	decode.go, admit.go  how a delivery becomes a message that fits the outbox
+//	foreign.go           other producers' ids, keys and headers
+//	store.go, inbox.go   storing each message once
+//	room.go              the backlog's limit
+//	loop.go              a message that comes back
+//	mixed.go, origin.go  a producer on a consumer's outbox
+//	progress.go          when a failed source counts as healthy
+//	memory.go, past.go   where a vanished group resumes without a position
+//	witness.go           lost commits of a queue's messages
+//	as.go, wrap.go       what reaches a source through its wrappers
+
 import (
 	"cmp"
 	"errors"

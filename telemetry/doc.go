@@ -75,3 +75,11 @@
 // Payloads and headers appear in neither traces nor metrics. Traces show a key's hash
 // unless Config.Keys is set.
 package telemetry
+
+// Where to change what:
+//
+//	observer.go                  a relay's counters and histograms
+//	tracing.go                   its spans
+//	tables.go                    the backlog's gauges
+//	deploy/prometheus/rules.yml  the alerts
+//	deploy/grafana/              the dashboard

@@ -41,3 +41,14 @@
 // hosts. It loads nothing from other sites. Its only script refreshes the overview. Payloads
 // appear on request, truncated, as escaped text or in hexadecimal. Pages are never cached.
 package ui
+
+// Where to change what:
+//
+//	overview.go, sample.go  the first page, and the samples behind it
+//	pages.go, find.go       parked messages, one message, and the search by id or key
+//	search.go, query.go     how a request becomes a filter
+//	act.go, pending.go      actions, and their confirmation
+//	change.go, edit.go      the forms that change a control or a payload
+//	text.go                 how ages, counts and payloads are shown
+//	shop*.go                the page of many outboxes
+//	pages/, assets/         the templates, and the files that they load

@@ -1,5 +1,13 @@
 // Package readiness holds the parts of the readiness check that relays and the command share.
 // Its errors are safe to show: they quote no driver or broker, whose texts may name servers and users.
+//
+// Where to change what:
+//
+//	database.go     what is wrong with the database
+//	login.go        whether the publisher has logged in
+//	progress.go     whether statements succeed and messages move
+//	backlog.go      whether the lanes' first messages change
+//	relay/ready.go  how these decide /readyz
 package readiness
 
 import (

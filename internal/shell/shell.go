@@ -1,4 +1,4 @@
-// Package shell writes command lines for people to paste.
+// Package shell writes command lines for people to paste. [Address], in suggest.go, adds an outbox's flags to a suggested command.
 package shell
 
 import (

@@ -1,4 +1,12 @@
 // Package statusreport gathers what `status`, `health` and the page show. It can visit many outboxes at once, and rank them.
+//
+// Where to change what:
+//
+//	condition.go             what the counts say about an outbox
+//	explain.go               which waits a pause or a pace explains
+//	unknown.go               controls that match no message
+//	consumer.go, loss.go     a consumer's receivers, and their losses
+//	outcome.go, receipts.go  what became of a consumer's message
 package statusreport
 
 import (

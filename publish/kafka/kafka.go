@@ -94,6 +94,12 @@
 // If records compress very well, pass a smaller [kgo.FetchMaxBytes].
 package kafka
 
+// Where to change what:
+//
+//	source.go                receiving
+//	undecided.go             whether another program has moved the group
+//	publish/internal/track/  how the source moves its positions
+
 import (
 	"cmp"
 	"fmt"

@@ -88,6 +88,12 @@
 //	$JS.API.STREAM.INFO.S        optional: to refuse a subject that S cannot carry, and to judge losses better
 package nats
 
+// Where to change what:
+//
+//	source.go                receiving
+//	undecided.go             whether another program has moved the durable
+//	publish/internal/track/  how the source moves its positions
+
 import (
 	"cmp"
 	"errors"

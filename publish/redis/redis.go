@@ -73,6 +73,12 @@
 // To see all losses, it also needs +xinfo|stream +xinfo|consumers +xgroup|setid.
 package redis
 
+// Where to change what:
+//
+//	source.go                receiving
+//	undecided.go             whether another program has moved the group
+//	publish/internal/track/  how the source moves its positions
+
 import (
 	"cmp"
 	"fmt"

@@ -57,6 +57,12 @@
 // limit, so they do not hold up the other topics.
 package webhook
 
+// Where to change what:
+//
+//	publish.go  sending
+//	answer.go   what an HTTP status means
+//	source.go   receiving
+
 import (
 	"cmp"
 	"context"

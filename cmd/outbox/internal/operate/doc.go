@@ -1,2 +1,3 @@
-// Package operate has the operators' commands. Each command is in a file of the same name.
+// Package operate has the operators' commands. A command's flags and output are in the file of its name, or of its
+// counterpart: discard is in requeue.go. The flags that select messages are in filter.go.
 package operate
