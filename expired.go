@@ -39,9 +39,10 @@ func (o *Outbox) findUnsent(ctx context.Context, state string, f Filter, limit i
 	case !source.Full():
 		return nil, 0, fmt.Errorf("find %s messages (%s): only the built-in engines can do this: %w", state, o.dialect.Name(), errors.ErrUnsupported)
 	}
-	at, err := o.firstCursor(ctx, d)
+	q := selection.Request{Filter: d}
+	err = source.Begin(ctx, &q)
 	if err == nil {
-		err = source.WalkDone(ctx, selection.Request{Filter: d, Cursor: *at}, func(r *selection.Row) bool {
+		err = source.WalkDone(ctx, q, func(r *selection.Row) bool {
 			total++
 			ids = append(ids, r.ID)
 			if limit > 0 && len(ids) > limit {

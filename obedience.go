@@ -2,14 +2,11 @@ package outbox
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // Obedience names the relays that do not follow the current [Outbox.Controls]. It covers those that send heartbeats or hold a lane.
@@ -37,11 +34,10 @@ func (o *Outbox) Obedience(ctx context.Context) (Obedience, error) {
 // obedience also reports whether there are any rules.
 func (o *Outbox) obedience(ctx context.Context) (ob Obedience, some bool, err error) {
 	state, now, err := o.rules(ctx)
-	rules := state.Rules
-	if len(rules) == 0 {
+	if len(state.Rules) == 0 {
 		return ob, false, o.wrap("obedience", err)
 	}
-	ob.Changed = now.Sub(slices.MaxFunc(rules, func(a, b control.Rule) int { return a.Changed.Compare(b.Changed) }).Changed)
+	ob.Changed = state.Age(now)
 	holds, err := o.owners(ctx)
 	if err != nil {
 		return ob, false, err
@@ -51,47 +47,24 @@ func (o *Outbox) obedience(ctx context.Context) (ob Obedience, some bool, err er
 	if err != nil {
 		return ob, false, o.wrap("obedience", err)
 	}
-	byDestination := slices.ContainsFunc(rules, func(r control.Rule) bool { return r.Destination != "" && r.InForce(now) })
-	for _, owner := range slices.Sorted(maps.Keys(holds)) {
-		f, ok := followers[owner]
-		if !ok {
-			ob.Unaware = append(ob.Unaware, owner)
-			continue
-		}
-		if f.NoDestination && byDestination {
-			ob.Unaware = append(ob.Unaware, owner)
-			ob.NoDestination = append(ob.NoDestination, owner)
-		}
-		if f.Stamp != state.Stamp() && (holds[owner] || !f.Sleeps) {
-			ob.Pending = append(ob.Pending, owner)
-		}
-	}
-	return ob, true, nil
+	return Obedience(state.Obedience(now, holds, followers)), true, nil
 }
 
 // owners returns the running relays, and whether each holds a lane.
-func (o *Outbox) owners(ctx context.Context) (map[string]bool, error) {
-	holds := make(map[string]bool)
+func (o *Outbox) owners(ctx context.Context) (holds map[string]bool, err error) {
+	var relays []RelayState
 	if _, ok := dialect.As[dialect.Roster](o.store); ok {
-		relays, err := o.Relays(ctx)
+		relays, err = o.Relays(ctx)
 		if err != nil {
 			return nil, err
-		}
-		for _, r := range relays {
-			holds[r.Owner] = false
 		}
 	}
 	viewer, ok := dialect.As[dialect.Viewer](o.store)
 	if !ok {
-		return holds, nil
+		return control.Owners(relays, nil), nil
 	}
 	lanes, err := viewer.ViewLanes(ctx, o.db)
-	for _, l := range lanes {
-		if l.Owner != "" && l.Left > 0 && !frozen.IsMove(l.Owner) {
-			holds[l.Owner] = true
-		}
-	}
-	return holds, o.wrap("obedience", err)
+	return control.Owners(relays, lanes), o.wrap("obedience", err)
 }
 
 // AwaitRelays waits until no relay is pending, and returns the last [Obedience], even with an error. If that
@@ -104,12 +77,7 @@ func (o *Outbox) AwaitRelays(ctx context.Context) (ob Obedience, err error) {
 			return ob, err
 		}
 		ob = next
-		if !some {
-			return ob, nil
-		}
-		// Changed is negative if the clock was set back.
-		mayStillClaim := 0 <= ob.Changed && ob.Changed < 2*control.ClaimWithin
-		if len(ob.Pending) == 0 && !mayStillClaim {
+		if !some || control.Obedience(ob).Final() {
 			return ob, nil
 		}
 		if !backoff.Sleep(ctx, 200*time.Millisecond) {

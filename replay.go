@@ -1,12 +1,10 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/shell"
@@ -47,6 +45,10 @@ type ReplayOptions struct {
 	Progress func(messages int, resume string)
 }
 
+func (opts ReplayOptions) forRun() selection.Options {
+	return selection.Options{Limit: opts.Limit, Rate: opts.Rate, DryRun: opts.DryRun, Progress: opts.Progress}
+}
+
 // ReplayError reports a replay that stopped early.
 type ReplayError struct {
 	// Replayed is the number of messages replayed before the error.
@@ -75,39 +77,49 @@ func (o *Outbox) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions) (
 	if err != nil {
 		return 0, err
 	}
-	if o.storeReplays(q) {
-		return o.runReplay(ctx, q, opts, o.storeStep(q.Filter, opts.DryRun))
+	n, err := o.source().RunReplay(ctx, q, opts.forRun())
+	if n > 0 && !opts.DryRun {
+		o.Wake() //nolint:contextcheck // the signal outlives the call
 	}
-	s := new(Selection)
-	if err := o.listReplay(ctx, s, q, opts); err != nil {
-		return 0, &ReplayError{Resume: o.encodeCursor(q.Filter, q.NewIDs, q.Cursor), Err: err}
-	}
-	defer s.Close() //nolint:errcheck // the result matters more than a temporary file
-	return s.apply(ctx)
+	return n, o.wrapReplay(err)
 }
 
 // SelectReplay returns the messages that [Outbox.ReplayWith] would replay. It ignores opts.DryRun. Rate and Progress
 // take effect in [Operator.Apply].
 func (o *Outbox) SelectReplay(ctx context.Context, f Filter, opts ReplayOptions) (*Selection, error) {
-	opts.DryRun = false
 	q, err := o.replayRequest(ctx, f, opts)
 	if err != nil {
 		return nil, err
 	}
 	q.Pauses = o.pauses(ctx)
-	s := &Selection{o: o, action: ActionReplay, flags: replayFlags(f, opts)}
-	// With a limit, only a list keeps later messages from taking the place of those that are gone.
-	if o.source().Full() && (opts.Limit > 0 || !o.storeReplays(q)) {
-		err = o.listReplay(ctx, s, q, opts)
-	} else {
-		err = o.countReplay(ctx, s, q, opts)
-	}
+	plan, err := o.source().PlanReplay(ctx, q, opts.forRun())
 	if err != nil {
-		return nil, err
+		return nil, o.wrapReplay(err)
 	}
-	isUndo := s.set != nil && q.Undoes(s.set)
-	s.unpaused = isUndo && s.counts.Unpaused > 0 && control.HasRelay(ctx, o.store, o.db)
+	s := &Selection{o: o, action: ActionReplay, flags: replayFlags(f, opts), counts: plan.Counts, set: plan.Set, unpaused: plan.Racing}
+	s.apply = func(ctx context.Context) (int, error) {
+		n, err := plan.Run(ctx)
+		s.displaced = plan.Displaced
+		if n > 0 {
+			o.Wake() //nolint:contextcheck // the signal outlives the call
+		}
+		return n, o.wrapReplay(err)
+	}
 	return s, nil
+}
+
+// Replayable counts the messages that [Outbox.Replay] would replay, up to limit (0
+// means all).
+func (o *Outbox) Replayable(ctx context.Context, f Filter, limit int) (int, error) {
+	return o.ReplayWith(ctx, f, ReplayOptions{Limit: limit, DryRun: true})
+}
+
+// wrapReplay is like wrap, but returns a [*ReplayError] if the replay can be resumed.
+func (o *Outbox) wrapReplay(err error) error {
+	if stopped, ok := errors.AsType[*selection.StoppedError](err); ok {
+		return &ReplayError{Replayed: stopped.Replayed, Resume: stopped.Resume, Err: o.wrap(ActionReplay, stopped.Err)}
+	}
+	return o.wrap(ActionReplay, err)
 }
 
 // pauses returns the paused scopes. After an error it returns none, which at worst causes a needless warning.
@@ -119,49 +131,6 @@ func (o *Outbox) pauses(ctx context.Context) (scopes []control.Scope) {
 		}
 	}
 	return scopes
-}
-
-// storeReplays reports whether the store runs a replay without a list. Published messages need none: the cursor
-// fixes them, and they are in order.
-func (o *Outbox) storeReplays(q selection.Request) bool {
-	simple := q.Outcome == Published && q.Plain() && !q.NewIDs
-	return simple || !o.source().Full()
-}
-
-// listReplay fills s with a list of the messages.
-func (o *Outbox) listReplay(ctx context.Context, s *Selection, q selection.Request, opts ReplayOptions) error {
-	source := o.source()
-	set, err := source.ForReplay(ctx, q, opts.Limit)
-	if err != nil {
-		return o.wrap(ActionReplay, err)
-	}
-	s.set, s.counts = set, set.Counts
-	s.apply = func(ctx context.Context) (int, error) {
-		steps := source.Replay(q, set)
-		defer steps.Close()
-		steps.DryRun = opts.DryRun
-		n, err := o.runReplay(ctx, q, opts, steps.Step)
-		s.displaced = steps.Displaced
-		return n, cmp.Or(err, o.wrap(ActionReplay, steps.Err()))
-	}
-	return nil
-}
-
-// countReplay fills s for a replay that the store runs.
-func (o *Outbox) countReplay(ctx context.Context, s *Selection, q selection.Request, opts ReplayOptions) error {
-	n, err := o.runReplay(ctx, q, ReplayOptions{Limit: opts.Limit, DryRun: true}, o.storeStep(q.Filter, true))
-	s.counts.Len = n
-	if n > 0 && q.Outcome != "" {
-		s.counts.States = map[string]int{q.Outcome: n}
-	}
-	opts.Limit = n
-	s.apply = func(ctx context.Context) (int, error) {
-		if n == 0 {
-			return 0, nil
-		}
-		return o.runReplay(ctx, q, opts, o.storeStep(q.Filter, false))
-	}
-	return err
 }
 
 // replayFlags formats a replay for the audit log.
@@ -178,18 +147,17 @@ func replayFlags(f Filter, opts ReplayOptions) string {
 
 // replayRequest validates a replay and fixes its times.
 func (o *Outbox) replayRequest(ctx context.Context, f Filter, opts ReplayOptions) (selection.Request, error) {
-	d, cursor, err := o.replayOf(f, opts)
-	if err != nil {
-		return selection.Request{}, err
+	q, err := o.replayOf(f, opts)
+	if err != nil || opts.Resume != "" {
+		return q, err
 	}
-	if cursor == nil {
-		cursor, err = o.firstCursor(ctx, d)
-	}
-	return selection.Request{Filter: d, Cursor: *cursor, NewIDs: opts.NewIDs}, o.wrap(ActionReplay, err)
+	err = o.source().Begin(ctx, &q)
+	return q, o.wrap(ActionReplay, err)
 }
 
-// replayOf validates a replay. It returns the resolved filter and, when resuming, the cursor.
-func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (d selection.Filter, from *dialect.Cursor, err error) {
+// replayOf validates a replay. The request has a cursor only if it resumes.
+func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (q selection.Request, err error) {
+	q = selection.Request{Tables: o.tables, NewIDs: opts.NewIDs}
 	invalid := func(field, reason string) error { return &InvalidError{Field: field, Reason: reason} }
 	switch {
 	case f.IsEmpty():
@@ -197,23 +165,18 @@ func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (d selection.Filter, fro
 	case opts.Limit < 0 || opts.Rate < 0:
 		err = invalid("limit and rate", "are numbers of messages: give 0 or more")
 	default:
-		d, err = f.forReplay()
+		q.Filter, err = f.forReplay()
 	}
-	if err == nil && !o.source().Full() && (opts.NewIDs || !d.Plain()) {
+	if err == nil && !o.source().Full() && (opts.NewIDs || !q.Plain()) {
 		err = fmt.Errorf("%s cannot give messages new ids, or select done ones by their error or enqueue: %w", o.dialect.Name(), errors.ErrUnsupported)
 	}
 	if err == nil && opts.Resume != "" {
-		from = new(dialect.Cursor)
-		*from, err = o.decodeCursor(d, opts.NewIDs, opts.Resume)
+		if bad := q.Resume(opts.Resume); bad != nil {
+			err = invalid("resume", bad.Error())
+		}
 	}
 	if err != nil {
-		return d, nil, fmt.Errorf("replay: %w", err)
+		return q, fmt.Errorf("replay: %w", err)
 	}
-	return d, from, nil
-}
-
-// Replayable counts the messages that [Outbox.Replay] would replay, up to limit (0
-// means all).
-func (o *Outbox) Replayable(ctx context.Context, f Filter, limit int) (int, error) {
-	return o.ReplayWith(ctx, f, ReplayOptions{Limit: limit, DryRun: true})
+	return q, nil
 }

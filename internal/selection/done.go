@@ -15,6 +15,8 @@ type Request struct {
 	// Cursor fixes the times. Its DoneAt and Pos are the rank of the last message that was replayed.
 	Cursor dialect.Cursor
 	NewIDs bool
+	// Tables names the outbox, so that no other accepts its positions.
+	Tables dialect.Tables
 	// Pauses holds the paused scopes, for [Counts.Unpaused].
 	Pauses []control.Scope
 }

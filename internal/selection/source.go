@@ -1,8 +1,3 @@
-// Package selection fixes the messages that an operator's command acts on, and then changes exactly those.
-//
-// Relays move messages while a command runs, and the command's own steps make others match. So a command first
-// lists all matches into a [Set], and changes nothing until the list is complete. The list is read in short
-// transactions, because a long one would slow the relays.
 package selection
 
 import (

@@ -1,4 +1,4 @@
-package outbox
+package selection
 
 import (
 	"context"
@@ -7,37 +7,47 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
-	"github.com/outbox-suite/outbox/internal/selection"
 )
+
+// Options says how to run a replay. The fields are those of outbox.ReplayOptions.
+type Options struct {
+	Limit, Rate int
+	DryRun      bool
+	Progress    func(messages int, resume string)
+}
+
+// A StoppedError reports a replay that can be resumed. It becomes an outbox.ReplayError.
+type StoppedError struct {
+	Replayed int
+	Resume   string
+	Err      error
+}
+
+func (e *StoppedError) Error() string { return e.Err.Error() }
 
 // A replayStep replays or counts up to limit messages after a cursor. The next cursor is nil at the end.
 type replayStep func(ctx context.Context, at *dialect.Cursor, limit int) (n int, next *dialect.Cursor, err error)
 
 // storeStep returns the store's own step for a filter.
-func (o *Outbox) storeStep(d selection.Filter, dryRun bool) replayStep {
-	do := o.store.Replay
+func (s *Source) storeStep(d Filter, dryRun bool) replayStep {
+	do := s.store.Replay
 	if dryRun {
-		do = o.store.Replayable
+		do = s.store.Replayable
 	}
 	return func(ctx context.Context, at *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
-		return do(ctx, o.db, d.Filter, at, limit)
+		return do(ctx, s.db, d.Filter, at, limit)
 	}
 }
 
-// runReplay runs a replay's steps at its pace, and reports its progress.
-func (o *Outbox) runReplay(ctx context.Context, q selection.Request, opts ReplayOptions, do replayStep) (int, error) {
+// run takes a replay's steps at its pace, and reports its progress. Any error is a [*StoppedError].
+func (s *Source) run(ctx context.Context, q Request, opts Options, do replayStep) (int, error) {
 	cursor := &q.Cursor
-	r := replay{limit: opts.Limit, rate: opts.Rate, began: time.Now()} //nolint:forbidigo // pacing uses the local clock
+	r := pacer{limit: opts.Limit, rate: opts.Rate, began: time.Now()}
 	if opts.DryRun {
 		r.rate = 0
 	}
-	defer func() { //nolint:contextcheck // the signal outlives the call
-		if r.done > 0 && !opts.DryRun {
-			o.Wake()
-		}
-	}()
 	for {
-		place := o.encodeCursor(q.Filter, opts.NewIDs, *cursor)
+		place := q.position(*cursor)
 		if opts.Progress != nil {
 			opts.Progress(r.done, place)
 		}
@@ -47,21 +57,19 @@ func (o *Outbox) runReplay(ctx context.Context, q selection.Request, opts Replay
 		}
 		err := r.wait(ctx)
 		if err == nil {
-			err = r.size.Do(ctx, o.store, n, func(n int) error {
-				return batchsize.Insist(ctx, o.dialect, func() error {
-					did, next, err := r.step(ctx, func(ctx context.Context) (int, *dialect.Cursor, error) {
-						return do(ctx, cursor, n)
-					})
-					r.done += did
-					if err == nil {
-						cursor = next
-					}
-					return err
+			err = s.try(ctx, &r.size, n, func(n int) error {
+				did, next, err := r.step(ctx, func(ctx context.Context) (int, *dialect.Cursor, error) {
+					return do(ctx, cursor, n)
 				})
+				r.done += did
+				if err == nil {
+					cursor = next
+				}
+				return err
 			})
 		}
 		if err != nil {
-			return r.done, &ReplayError{Replayed: r.done, Resume: place, Err: o.wrap("replay", err)}
+			return r.done, &StoppedError{Replayed: r.done, Resume: place, Err: err}
 		}
 		if cursor == nil {
 			return r.done, nil
@@ -69,16 +77,16 @@ func (o *Outbox) runReplay(ctx context.Context, q selection.Request, opts Replay
 	}
 }
 
-// replay tracks the progress and pace of a replay.
-type replay struct {
+// A pacer tracks the progress and pace of a replay.
+type pacer struct {
 	limit, rate, done int
 	began             time.Time
 	size              batchsize.Size
 }
 
 // next returns the size of the next step. With a rate, a step holds the messages of a tenth of a second.
-func (r *replay) next() int {
-	n := selection.Step
+func (r *pacer) next() int {
+	n := Step
 	if r.rate > 0 {
 		n = min(n, max(1, r.rate/10))
 	}
@@ -89,15 +97,15 @@ func (r *replay) next() int {
 }
 
 // wait waits until the rate allows the next step.
-func (r *replay) wait(ctx context.Context) error {
+func (r *pacer) wait(ctx context.Context) error {
 	if r.rate == 0 || ctx.Err() != nil {
 		return ctx.Err()
 	}
 	due := r.began.Add(time.Duration(float64(r.done) / float64(r.rate) * float64(time.Second)))
-	if late := time.Since(due); late > replayLate { //nolint:forbidigo // pacing uses the local clock
+	if late := time.Since(due); late > replayLate {
 		r.began = r.began.Add(late) // do not catch up after a stall
 	}
-	if !backoff.Sleep(ctx, time.Until(due)) { //nolint:forbidigo // pacing uses the local clock
+	if !backoff.Sleep(ctx, time.Until(due)) {
 		return ctx.Err()
 	}
 	return nil
@@ -110,7 +118,7 @@ const replayLate = 100 * time.Millisecond
 const replayGrace = 10 * time.Second
 
 // step runs one step to completion, so that its outcome is known.
-func (r *replay) step(ctx context.Context, do func(context.Context) (int, *dialect.Cursor, error)) (int, *dialect.Cursor, error) {
+func (r *pacer) step(ctx context.Context, do func(context.Context) (int, *dialect.Cursor, error)) (int, *dialect.Cursor, error) {
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {

@@ -1,0 +1,11 @@
+// Package control defines what the table PREFIX_control holds. Operators write rules. Relays book their
+// share of a pace, confirm the rules that they follow, report wrong hashes, and mark an outbox that handlers serve.
+// See docs/decisions.md, 39 and 48 to 51.
+//
+// # Files
+//
+//   - rule.go stores pauses, rate limits and TTLs, and pace.go the bookings of a rate limit.
+//   - follower.go stores the relays' confirmations, and obedience.go tells from them who follows the rules.
+//   - handlers.go stores the mark of a consumer's handlers, which a takeover deletes.
+//   - wronghash.go stores the last wrong hash.
+package control

@@ -1,0 +1,16 @@
+// Package selection fixes the messages that an operator's command acts on, and then changes exactly those.
+//
+// Relays move messages while a command runs, and the command's own steps make others match. So a command first
+// lists all matches into a [Set], and changes nothing until the list is complete. The list is read in short
+// transactions, because a long one would slow the relays.
+//
+// # Files
+//
+//   - source.go reads an outbox in pages, and basic.go does so for an engine from another module. Package sqlrepair has the statements.
+//   - filter.go checks the conditions that a store does not, and list.go lists parked messages by them.
+//   - set.go holds the selected messages in order.
+//   - waiting.go selects for a requeue or a discard, and change.go carries it out.
+//   - plan.go is where a replay starts. It decides whether the replay needs a list, which done.go selects.
+//   - run.go paces a replay's steps, and position.go encodes where to resume.
+//   - replay.go replays one step of a list, or undoes a discard. copy.go gives the messages new ids.
+package selection
