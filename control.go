@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/shell"
 )
@@ -206,4 +207,95 @@ func (o *Outbox) rules(ctx context.Context) (state control.State, now time.Time,
 		err = nil
 	}
 	return control.State{}, now, err
+}
+
+// Expirable counts the waiting messages that would expire if the scope had this longest age. Only relays know a
+// message's destination, so the count includes all destinations.
+func (o *Outbox) Expirable(ctx context.Context, scope Scope, age time.Duration) (int, error) {
+	d, err := o.discardOf(Filter{Topic: scope.Topic, Type: scope.Type, OlderThan: age, States: []string{Ready}})
+	if err != nil {
+		return 0, err
+	}
+	set, err := o.source().ForExpiry(ctx, d)
+	if err != nil {
+		return 0, o.wrap(ActionExpire, err)
+	}
+	return set.Len, set.Close()
+}
+
+// Obedience names the relays that do not follow the current [Outbox.Controls]. It covers those that send heartbeats or hold a lane.
+type Obedience struct {
+	// Pending lists the relays that have not confirmed the last change. A relay confirms once it has read the
+	// change, and its calls with paused messages have ended. A killed relay is pending until its heartbeat and leases expire.
+	Pending []string
+	// Unaware lists the relays that do not read controls: they are of an older release, or lack the grant. After
+	// a migration to schema version 7, a running relay is unaware for up to 30 seconds. It also lists those of NoDestination.
+	Unaware []string
+	// Changed is the time since the last change.
+	Changed time.Duration
+	// NoDestination lists the relays that ignore a control by destination, because they cannot tell where their messages go.
+	// Either a wrapper hides their router, or relay.Config.Destination is not set. They follow the other controls,
+	// so they can be pending too.
+	NoDestination []string
+}
+
+// Obedience reports which relays do not follow the controls. The result is empty if none was set lately.
+func (o *Outbox) Obedience(ctx context.Context) (Obedience, error) {
+	ob, _, err := o.obedience(ctx)
+	return ob, err
+}
+
+// obedience also reports whether there are any rules.
+func (o *Outbox) obedience(ctx context.Context) (ob Obedience, some bool, err error) {
+	state, now, err := o.rules(ctx)
+	if len(state.Rules) == 0 {
+		return ob, false, o.wrap("obedience", err)
+	}
+	ob.Changed = state.Age(now)
+	holds, err := o.owners(ctx)
+	if err != nil {
+		return ob, false, err
+	}
+	c, _ := dialect.As[dialect.Controller](o.store)
+	followers, err := control.Followers(ctx, c, o.db)
+	if err != nil {
+		return ob, false, o.wrap("obedience", err)
+	}
+	return Obedience(state.Obedience(now, holds, followers)), true, nil
+}
+
+// owners returns the running relays, and whether each holds a lane.
+func (o *Outbox) owners(ctx context.Context) (holds map[string]bool, err error) {
+	var relays []RelayState
+	if _, ok := dialect.As[dialect.Roster](o.store); ok {
+		relays, err = o.Relays(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
+	viewer, ok := dialect.As[dialect.Viewer](o.store)
+	if !ok {
+		return control.Owners(relays, nil), nil
+	}
+	lanes, err := viewer.ViewLanes(ctx, o.db)
+	return control.Owners(relays, lanes), o.wrap("obedience", err)
+}
+
+// AwaitRelays waits until no relay is pending, and returns the last [Obedience], even with an error. If that
+// lists no unaware relay, no paused message is being published, and none will be. It waits at least until two
+// seconds after the last change, since a relay may be about to claim a lane.
+func (o *Outbox) AwaitRelays(ctx context.Context) (ob Obedience, err error) {
+	for {
+		next, some, err := o.obedience(ctx)
+		if err != nil {
+			return ob, err
+		}
+		ob = next
+		if !some || control.Obedience(ob).Final() {
+			return ob, nil
+		}
+		if !backoff.Sleep(ctx, 200*time.Millisecond) {
+			return ob, o.wrap("await relays", ctx.Err())
+		}
+	}
 }

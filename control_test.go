@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 func operatorOf(t *testing.T, o *outbox.Outbox) *outbox.Operator {
@@ -94,26 +95,17 @@ func TestConcurrentOperatorsUpToTheLimit(t *testing.T) {
 	}
 }
 
-func TestBadDeadlinesAreRefused(t *testing.T) {
-	plain, revised, soon := migrated(t, outbox.Config{}), migrated(t, outbox.Config{Revisions: true}), time.Now().Add(time.Hour)
-	for _, c := range []struct {
-		o    *outbox.Outbox
-		m    outbox.Message
-		want string
-	}{
-		{plain, outbox.Message{Deadline: soon, Delay: time.Hour}, "is not after the delay"},
-		{plain, outbox.Message{Deadline: time.Unix(0, 0)}, "zero time for none"},
-		{plain, outbox.Message{Deadline: time.Unix(soon.UnixMilli(), 0)}, "year 10000"},
-		{plain, outbox.Message{Deadline: soon, Key: "k", Revision: 1}, "gap"},
-		{revised, outbox.Message{Deadline: soon, Key: "k"}, "gap"},
-	} {
-		c.m.Topic, c.m.Type = "t", "t"
-		if _, err := enqueue(t, c.o, c.m); !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("got %v, want ErrInvalid with %q", err, c.want)
-		}
+func TestExpirable(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
+	o, _ := backlog(t)
+	_, err := o.DB().ExecContext(t.Context(), "UPDATE outbox SET created_at = 1, replay = seq <= 100, revision = 1 WHERE seq > 10")
+	if err != nil {
+		t.Fatal(err)
 	}
-	headers := map[string]string{"a": "b"}
-	if _, err := enqueue(t, revised, outbox.Message{Topic: "t", Type: "t", Deadline: soon, Headers: headers}); err != nil || len(headers) != 1 {
-		t.Errorf("without a key, Enqueue returned %v and left the caller's headers as %v", err, headers)
+	// Of topic a, 10 messages are young and 90 are replays. Of topic b, one is young and one has a key with a revision.
+	for topic, want := range map[string]int{"a": 1100, "b": 0} {
+		if n, err := o.Expirable(t.Context(), outbox.Scope{Topic: topic}, time.Hour); n != want || err != nil {
+			t.Errorf("Expirable of %s = %d, %v, want %d", topic, n, err, want)
+		}
 	}
 }

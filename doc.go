@@ -69,3 +69,18 @@
 //
 // [manual]: https://github.com/outbox-suite/outbox/blob/main/docs/README.md
 package outbox
+
+// The files follow the reader's task:
+//
+//   - outbox.go has Config and New, and errors.go the errors.
+//   - setup.go migrates the tables and checks them. Problems has the findings of Check, status and the page.
+//   - message.go defines messages and typed events, and validates them.
+//   - write.go enqueues and cancels messages, and counts revisions.
+//   - wake.go wakes relays after a commit.
+//   - look.go counts, lists and finds messages.
+//   - filter.go validates a filter, and converts it for internal/selection.
+//   - repair.go requeues, discards and edits messages, and replay.go replays them. internal/selection decides which.
+//   - purge.go removes old messages, and erases a key.
+//   - control.go sets pauses, rate limits and TTLs, and awaits the relays. internal/control stores them.
+//   - consumers.go shows receivers, moves their positions, and takes over their outbox.
+//   - operator.go records actions in the audit log.

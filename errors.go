@@ -3,6 +3,7 @@ package outbox
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/shell"
@@ -130,4 +131,18 @@ func (o *Outbox) wrap(op string, err error) error {
 		return nil
 	}
 	return shell.AddressError(&Error{Op: op, Engine: o.dialect.Name(), Class: o.dialect.Classify(err), Err: err}, shell.Selector(o.tables))
+}
+
+// ErrMoved means that the outbox has moved to another database, or is moving there. The
+// text says where. Roll back the transaction. See package move.
+var ErrMoved = errors.New("outbox has moved")
+
+// movedError is the error of Check on an outbox that has moved.
+type movedError struct{ error }
+
+func (e movedError) Unwrap() []error { return []error{e.error, ErrMoved} }
+
+// fenced reports whether the error comes from a move's fence and contains the given text.
+func (e *Error) fenced(note string) bool {
+	return e.Err != nil && strings.Contains(e.Err.Error(), note)
 }

@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -201,4 +202,15 @@ func (f Filter) String() string {
 
 func formatBound(t time.Time) string {
 	return t.UTC().Format(time.RFC3339Nano) //nolint:forbidigo // the operator gave this time
+}
+
+// supports returns an error if the store would ignore a part of f.
+func (o *Outbox) supports(f selection.Filter) error {
+	if f.Timed() && !o.source().Full() {
+		return fmt.Errorf("%s cannot select messages by the time of their enqueue: %w", o.dialect.Name(), errors.ErrUnsupported)
+	}
+	if _, ok := dialect.As[dialect.Controller](o.store); !ok && f.OlderThan != 0 {
+		return fmt.Errorf("%s cannot select messages by age: %w", o.dialect.Name(), errors.ErrUnsupported)
+	}
+	return nil
 }

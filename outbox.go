@@ -9,10 +9,7 @@ import (
 	"log/slog"
 	"sync"
 
-	"github.com/google/uuid"
-
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // Tx is the open transaction that carries the business change. *sql.Tx implements it, and an
@@ -110,77 +107,6 @@ func New(db *sql.DB, d dialect.Dialect, cfg Config) (*Outbox, error) {
 		o.reviser = reviser
 	}
 	return o, nil
-}
-
-// Enqueue writes messages in tx, in one round trip, and returns their ids in order. The
-// messages exist if and only if tx commits. Messages with the same key are published in
-// the order given, after those of transactions that committed earlier. To publish
-// without waiting for the next poll, call [Outbox.WakeKeys] after the commit or use
-// [Outbox.InTx]. The transactions of packages inbox and consumer wake the relays too.
-//
-// Enqueue writes nothing if a message exceeds a limit ([*InvalidError]) or, with
-// Config.Revisions, has the wrong revision ([*RevisionError]). After any other error,
-// roll tx back. An id that is already ready or scheduled yields [ErrDuplicateID].
-func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uuid.UUID, error) {
-	if len(messages) == 0 {
-		return nil, nil
-	}
-	if tx == nil {
-		return nil, fmt.Errorf("enqueue: %w", &InvalidError{Field: "transaction", Reason: "is nil: pass the transaction of the business change"})
-	}
-	tx = sqltx.Unwrap(tx)
-	records := make([]dialect.Message, len(messages))
-	ids := make([]uuid.UUID, len(messages))
-	for i, m := range messages {
-		r, err := o.record(ctx, m)
-		if err != nil {
-			if invalid := (*InvalidError)(nil); errors.As(err, &invalid) {
-				invalid.Index = i
-			}
-			return nil, fmt.Errorf("enqueue: %w", err)
-		}
-		records[i], ids[i] = r, r.ID
-	}
-	o.written.add(tx, records)
-	o.wakeups.afterCommit(tx, records) //nolint:contextcheck // the signal outlives the call
-	if o.reviser != nil {
-		rest, err := o.revise(ctx, tx, records)
-		if err != nil {
-			return nil, err
-		}
-		records = rest
-		if len(records) == 0 {
-			return ids, nil
-		}
-	}
-	if err := o.store.Insert(ctx, tx, records); err != nil {
-		return nil, o.wrap("enqueue", err)
-	}
-	return ids, nil
-}
-
-// InTx runs f in a transaction. If f returns nil, InTx commits and wakes the relays. If
-// f fails or panics, it rolls back. A commit error has class [dialect.OutcomeUnknown]
-// if the commit may have taken effect. f must leave commit and rollback to InTx.
-func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx context.Context, tx *sql.Tx) error) error {
-	tx, end, err := dialect.Begin(ctx, o.dialect, o.db, opts)
-	if err != nil {
-		return o.wrap("begin", err)
-	}
-	defer end.Rollback() //nolint:errcheck // a no-op after a commit; otherwise the first error counts
-	o.written.begin(tx)
-	defer o.written.end(tx)
-	if err := f(ctx, tx); err != nil {
-		return err
-	}
-	if err := end.Commit(); errors.Is(err, sql.ErrTxDone) {
-		// No commit was sent, so the outcome is known even if ctx has ended.
-		return &Error{Op: "commit", Engine: o.dialect.Name(), Class: dialect.Other, Err: err}
-	} else if err != nil {
-		return o.wrap("commit", err)
-	}
-	o.wakeups.wake(o.written.end(tx)) //nolint:contextcheck // the signal outlives the call
-	return nil
 }
 
 // DB returns the database of the outbox.

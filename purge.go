@@ -8,6 +8,8 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/selection"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
 // Purge deletes up to limit done messages (0 means all) that were settled at least olderThan
@@ -72,3 +74,58 @@ func (o *Outbox) KeepPartitions(ctx context.Context, olderThan time.Duration) (d
 
 // forever exceeds the age of any row.
 const forever = 100 * 365 * 24 * time.Hour
+
+// inSteps calls do until it changes fewer messages than asked for, or until the total reaches limit (0 means
+// no limit). It sizes the steps to stay within the server's statement and lock timeouts.
+func (o *Outbox) inSteps(ctx context.Context, limit int, do func(n int) (int, error)) (int, error) {
+	return batchsize.Run(ctx, o.dialect, o.store, selection.Step, limit, do)
+}
+
+// Erasure counts the messages of a key after [Outbox.Erase].
+type Erasure struct {
+	// Erased counts the messages that the call erased, and Earlier those that were erased before.
+	Erased, Earlier int
+	// Dead counts the dead messages among Erased and Earlier. They may hold their key back until you
+	// discard them.
+	Dead int
+	// Left counts the messages that keep their content, because they are still to be delivered.
+	// Erase them when they are published, dead or discarded.
+	Left int
+}
+
+// Erase removes the payload, headers and failure reason of a key's published, discarded and dead
+// messages. They keep their id, key, topic, type and state. Requeue and Replay skip them, and no
+// relay publishes them. It is safe while relays run.
+//
+// Erase searches as [Outbox.FindKey] does, but also finds messages whose producer stored a wrong hash. After an error, only Erased is set: call it again. It
+// refuses an outbox that is moving or has moved; see [ErrMoved].
+func (o *Outbox) Erase(ctx context.Context, key string) (Erasure, error) {
+	return o.erase(ctx, key, (*sqlkey.Search).Erase)
+}
+
+// Erasable counts what [Outbox.Erase] would do now, and changes nothing.
+func (o *Outbox) Erasable(ctx context.Context, key string) (Erasure, error) {
+	return o.erase(ctx, key, (*sqlkey.Search).Erasable)
+}
+
+// IsErased reports whether headers, as stored in [Content] or [Parked], are those of an erased
+// message.
+func IsErased(headers string) bool { return headers == sqlkey.Erased }
+
+func (o *Outbox) erase(ctx context.Context, key string, do func(*sqlkey.Search, context.Context) (sqlkey.Erasure, error)) (Erasure, error) {
+	search, err := o.search(ActionErase, key)
+	if err != nil {
+		return Erasure{}, err
+	}
+	// A move's fence would refuse an erasure, but only if there is something to erase. The other
+	// side of the move may still have the key's messages, so check for a move first.
+	in := dialect.Inspection{Version: 1}
+	o.noteMove(ctx, &in)
+	if in.MovedTo != "" {
+		return Erasure{}, movedError{fmt.Errorf("%s: %s", ActionErase, in.Problems[0])}
+	} else if len(in.Problems) > 0 {
+		return Erasure{}, fmt.Errorf("%s: %w: %s", ActionErase, ErrNotReady, in.Problems[0])
+	}
+	n, err := do(search, ctx)
+	return Erasure(n), o.wrap(ActionErase, err)
+}

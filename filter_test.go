@@ -1,6 +1,8 @@
 package outbox_test
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -21,5 +23,19 @@ func TestFilterString(t *testing.T) {
 		if got := f.String(); got != want {
 			t.Errorf("String of the filter %#v = %q, want %q", f, got, want)
 		}
+	}
+}
+
+func TestEmptyFilterChangesNothing(t *testing.T) {
+	o := migrated(t, outbox.Config{})
+	for name, f := range map[string]func(context.Context, outbox.Filter, int) (int, error){
+		"requeue": o.Requeue, "discard": o.Discard, "replay": o.Replay,
+	} {
+		if _, err := f(t.Context(), outbox.Filter{}, 0); !errors.Is(err, outbox.ErrInvalid) {
+			t.Errorf("%s with an empty filter: %v, want ErrInvalid", name, err)
+		}
+	}
+	if _, err := o.Requeue(t.Context(), outbox.Filter{States: []string{"asleep"}}, 0); !errors.Is(err, outbox.ErrInvalid) {
+		t.Errorf("unknown state: %v, want ErrInvalid", err)
 	}
 }

@@ -12,9 +12,77 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
+
+// Stats holds counts of messages and lanes.
+type Stats = dialect.Stats
+
+// Parked is a parked message as an operator sees it.
+type Parked = dialect.Parked
+
+// The states of a message. Scheduled, Retry, Shelved, Held and Dead messages are parked; Published,
+// Discarded and Expired messages are done. A Shelved message waits for a pause or a pace.
+const (
+	Ready     = dialect.Ready
+	Scheduled = dialect.Scheduled
+	Retry     = dialect.Retry
+	Held      = dialect.Held
+	Dead      = dialect.Dead // a dead letter: it waits until an operator requeues or discards it
+	Published = dialect.Published
+	Discarded = dialect.Discarded
+	Shelved   = dialect.Shelved
+	Expired   = dialect.Expired // its deadline or TTL has passed
+)
+
+// DefaultCount is the number at which each count of [Outbox.Stats] stops.
+const DefaultCount = 1_000_000
+
+// Stats counts messages and lanes. Each count stops at [DefaultCount], so the call is cheap with any backlog.
+// The counts stop at a lower number if they would exceed the server's statement timeout.
+func (o *Outbox) Stats(ctx context.Context) (Stats, error) {
+	s, _, err := new(batchsize.Size).Stats(ctx, o.store, o.db, DefaultCount)
+	return s, o.wrap("stats", err)
+}
+
+// Parked lists up to limit parked messages with Pos above after, in Pos order;
+// an empty filter lists all. To page, pass the last Pos.
+func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) ([]Parked, error) {
+	if limit < 1 {
+		return nil, fmt.Errorf("parked: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0", limit)})
+	}
+	if f.IsEmpty() {
+		f.All = true
+	}
+	// Since and Until bound only done messages. Alone they are refused, because the list would have everything.
+	unbounded := f
+	unbounded.Since, unbounded.Until = 0, 0
+	if !unbounded.IsEmpty() {
+		f = unbounded
+	}
+	d, err := f.forWaiting(false)
+	err = cmp.Or(err, o.supports(d))
+	if err != nil {
+		return nil, fmt.Errorf("parked: %w", err)
+	}
+	var list []Parked
+	_, err = new(batchsize.Size).All(ctx, o.store, limit, limit, func(n int) (int, error) {
+		page, err := o.source().ListParked(ctx, d, after, n)
+		if err != nil || len(page) == 0 {
+			return 0, err
+		}
+		for i := range page {
+			control.Show(&page[i].State, &page[i].DueIn, &page[i].Reason)
+		}
+		list, after = append(list, page...), page[len(page)-1].Pos
+		return len(page), nil
+	})
+	return list, o.wrap("parked", err)
+}
 
 // Content is what a message carries.
 type Content = dialect.Content
@@ -159,4 +227,90 @@ func (o *Outbox) Waits(ctx context.Context) ([]Wait, error) {
 		}
 	}
 	return oldest, nil
+}
+
+// KeyMessage is a message of a key, without its content.
+type KeyMessage struct {
+	ID uuid.UUID
+	Standing
+	// Erased reports whether [Outbox.Erase] has removed its content.
+	Erased bool
+}
+
+// FindKey lists the messages of a key in every state, in the key's order. Scheduled messages have no
+// place in that order yet and come last. A replayed message has one more entry for each replay. The list
+// holds the last limit messages (0 means all), and total counts them all.
+//
+// The key must match exactly; the empty string is the empty key. Keys have no index, so FindKey reads the key's lane
+// and all parked and done messages, without their payloads, in short transactions. It finds every message that exists
+// throughout the call, but may report a state that the message has just left. After an error it returns no messages.
+// For an engine from another module, the error matches [errors.ErrUnsupported].
+func (o *Outbox) FindKey(ctx context.Context, key string, limit int) (list []KeyMessage, total int, err error) {
+	if limit < 0 {
+		return nil, 0, fmt.Errorf("find: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0, or 0 for all", limit)})
+	}
+	search, err := o.search("find", key)
+	if err != nil {
+		return nil, 0, err
+	}
+	rows, total, err := search.Find(ctx, limit)
+	for i := range rows {
+		control.ShowStanding(&rows[i].Standing)
+		list = append(list, KeyMessage{ID: rows[i].ID, Standing: rows[i].Standing, Erased: rows[i].Erased})
+	}
+	return list, total, o.wrap("find", err)
+}
+
+func (o *Outbox) search(op, key string) (*sqlkey.Search, error) {
+	search, ok := sqlkey.New(o.store, o.db, key)
+	if !ok {
+		return nil, fmt.Errorf("%s by key (%s): only the built-in engines can do this: %w", op, o.dialect.Name(), errors.ErrUnsupported)
+	}
+	return search, nil
+}
+
+// FindExpired lists the ids of the expired messages that match f, in the order in which they expired. It ignores
+// f.States, and the zero Filter selects all. The list holds the last limit ids (0 means all), and total counts
+// them all. [Outbox.Find] describes each. Like a replay, it skips messages that are recovered or erased.
+//
+// It reads all done messages between f.Since and f.Until, without their payloads, in short transactions. After an
+// error it returns no ids. For an engine from another module, the error matches [errors.ErrUnsupported].
+func (o *Outbox) FindExpired(ctx context.Context, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
+	return o.findUnsent(ctx, Expired, f, limit)
+}
+
+// FindDiscarded is like [Outbox.FindExpired] for discarded messages, which include the expired ones.
+// It lists what a replay of the state [Discarded] would recover.
+func (o *Outbox) FindDiscarded(ctx context.Context, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
+	return o.findUnsent(ctx, Discarded, f, limit)
+}
+
+func (o *Outbox) findUnsent(ctx context.Context, state string, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
+	f.States = []string{state}
+	d, err := f.forReplay()
+	source := o.source()
+	switch {
+	case err != nil:
+		return nil, 0, fmt.Errorf("find: %w", err)
+	case limit < 0:
+		return nil, 0, fmt.Errorf("find: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0, or 0 for all", limit)})
+	case !source.Full():
+		return nil, 0, fmt.Errorf("find %s messages (%s): only the built-in engines can do this: %w", state, o.dialect.Name(), errors.ErrUnsupported)
+	}
+	q := selection.Request{Filter: d}
+	err = source.Begin(ctx, &q)
+	if err == nil {
+		err = source.WalkDone(ctx, q, func(r *selection.Row) bool {
+			total++
+			ids = append(ids, r.ID)
+			if limit > 0 && len(ids) > limit {
+				ids = ids[1:]
+			}
+			return true
+		})
+	}
+	if err != nil {
+		return nil, 0, o.wrap("find", err)
+	}
+	return ids, total, nil
 }

@@ -3,14 +3,87 @@ package outbox
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/reports"
 	"github.com/outbox-suite/outbox/internal/shell"
 )
+
+// ReceiverState is what a receiver last reported. A receiver stores incoming messages in an outbox;
+// see package receive.
+type ReceiverState struct {
+	// Owner names the instance.
+	Owner string `json:"-"`
+	// Seen is the age of the report.
+	Seen time.Duration `json:"-"`
+	// Consumer is the name that all instances share.
+	Consumer string `json:"consumer"`
+	// Source describes where the messages come from. It is empty if a relay publishes straight into
+	// the outbox. Such a receiver reports only while messages arrive.
+	Source string `json:"source,omitempty"`
+	// Start is the time from which a new group or subscription reads. It is zero for the oldest message.
+	Start time.Time `json:"start,omitzero"`
+	// Since is when the consumer first ran with this source. CaughtUp is the last time up to which it has
+	// taken all of the broker's messages. Either is zero if it is unknown.
+	Since    time.Time `json:"since,omitzero"`
+	CaughtUp time.Time `json:"caught_up,omitzero"`
+	// Joined reports whether the consumer has ever connected to this source.
+	Joined bool `json:"joined,omitempty"`
+	// JoinedAt is when it first did. It is zero if that is unknown.
+	JoinedAt time.Time `json:"joined_at,omitzero"`
+	// Running is false if the receiver has stopped, or has not reported for 30 seconds.
+	Running bool `json:"running"`
+	// Stored, Duplicates and Undecodable count what the instance has received since its start. Each
+	// delivery counts in one of them.
+	Stored      int64 `json:"stored"`
+	Duplicates  int64 `json:"duplicates"`
+	Undecodable int64 `json:"undecodable"`
+	// Lost counts the messages that the instance has found to be lost, as far as the broker shows their number.
+	Lost int64 `json:"lost,omitempty"`
+	// Losses counts the consumer's losses that no operator has acknowledged, up to 20. Instances count the same ones.
+	Losses int `json:"losses,omitempty"`
+	// Waiting is the number of messages still in the broker, or -1 if that is unknown. Instances
+	// count the same messages, so do not add their numbers.
+	Waiting int64 `json:"waiting"`
+	// Full reports whether the receiver waits because the outbox has reached its backlog limit.
+	Full bool `json:"full,omitempty"`
+	// Failure is the error that keeps the receiver from working, if any.
+	Failure string `json:"failure,omitempty"`
+}
+
+// Receivers returns the receivers that have stored messages in this outbox, or tried to, sorted by
+// owner. One that has stopped stays listed for a day, or until another reports after that. The list is
+// empty for an outbox that only sends, and before schema version 6. If the engine keeps no reports,
+// the error matches [errors.ErrUnsupported].
+func (o *Outbox) Receivers(ctx context.Context) ([]ReceiverState, error) {
+	reporter, ok := reports.Of(o.store)
+	if !ok {
+		return nil, fmt.Errorf("receivers (%s): the engine lacks dialect.Keeper: %w", o.dialect.Name(), errors.ErrUnsupported)
+	}
+	stored, err := reporter.Reports(ctx, o.db)
+	if err != nil && o.dialect.Classify(err) != dialect.Missing {
+		return nil, o.wrap("receivers", err)
+	}
+	list := make([]ReceiverState, len(stored))
+	for i, report := range stored {
+		s := &list[i]
+		if err := json.Unmarshal([]byte(report.Text), s); err != nil {
+			*s = ReceiverState{Waiting: -1, Failure: "its report is not readable"}
+		}
+		s.Owner, s.Seen, s.Running = report.Owner, report.Seen, s.Running && report.Seen < optional.ReportSilence
+	}
+	slices.SortFunc(list, func(a, b ReceiverState) int { return cmp.Compare(a.Owner, b.Owner) })
+	return list, nil
+}
 
 // A Position is how far a consumer has stored a partition or a stream. See docs/failover.md.
 type Position struct {
@@ -122,4 +195,35 @@ func positionSelection(topic string, list []position.Position) string {
 		offsets[i] = fmt.Sprintf("%s/%d at %s", p.Topic, p.Partition, p.Offset)
 	}
 	return fmt.Sprintf("%s (from %s)", selection, strings.Join(offsets, ", "))
+}
+
+// TakeOver lets relays without handlers serve an outbox that the named consumer has served, and records the
+// action. The messages that they publish never reach its handlers. Stop the consumer first: whenever
+// it runs, it takes the outbox back. TakeOver does nothing if no handlers serve the outbox.
+func (p *Operator) TakeOver(ctx context.Context, consumer string) error {
+	o := p.o
+	c, ok := dialect.As[control.Table](o.store)
+	if !ok {
+		return nil
+	}
+	state, err := control.Read(ctx, c, o.db)
+	if err != nil {
+		return o.wrap(ActionTakeOver, err)
+	}
+	handlers := state.Handlers
+	if handlers.Consumer == "" {
+		return nil
+	}
+	if handlers.Consumer != consumer {
+		reason := fmt.Sprintf("is %q, but %q serves the outbox: check schema and prefix", consumer, handlers.Consumer)
+		return fmt.Errorf("%s: %w", ActionTakeOver, &InvalidError{Field: "consumer", Reason: reason})
+	}
+	_, err = p.record(ctx, ActionTakeOver, "--take-over "+shell.Quote(consumer), func() (int, error) {
+		deleted, err := handlers.Delete(ctx, c, o.db)
+		if !deleted {
+			return 0, o.wrap(ActionTakeOver, err)
+		}
+		return 1, nil
+	})
+	return err
 }

@@ -1,6 +1,7 @@
 package outbox_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -9,6 +10,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/publish/discard"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -100,4 +103,30 @@ func TestWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	check(basic, outbox.Wait{State: outbox.Ready, Age: time.Hour})
+}
+
+// listingStore counts the reads of whole parked messages.
+type listingStore struct {
+	dialect.Store
+	reads *int
+}
+
+func (s listingStore) Unwrap() dialect.Store { return s.Store }
+
+func (s listingStore) Parked(ctx context.Context, db dialect.DB, f dialect.Filter, after int64, limit int) ([]dialect.Parked, error) {
+	*s.reads++
+	return s.Store.Parked(ctx, db, f, after, limit)
+}
+
+func TestListReadsItsMatchesTogether(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
+	var reads int
+	o := withStore(t, withDead(t, 700), func(s dialect.Store) dialect.Store { return listingStore{s, &reads} })
+	for limit, want := range map[int]int{600: 600, 900: 700} {
+		reads = 0
+		list, err := o.Parked(t.Context(), outbox.Filter{ExactError: true}, 0, limit)
+		if len(list) != want || err != nil || reads != 2 {
+			t.Errorf("Parked listed %d messages in %d reads (%v), want %d in 2", len(list), reads, err, want)
+		}
+	}
 }

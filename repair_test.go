@@ -1,0 +1,467 @@
+package outbox_test
+
+import (
+	"context"
+	"crypto/sha256"
+	"database/sql"
+	"errors"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// A filter without states or ids selects only dead messages, so scheduled messages are not published early.
+func TestRequeueAllLeavesScheduledAlone(t *testing.T) {
+	o := migrated(t, outbox.Config{})
+	ids, err := enqueue(t, o, outbox.Message{Topic: "t", Type: "t", Delay: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n, err := o.Requeue(t.Context(), outbox.Filter{All: true}, 0); n != 0 || err != nil {
+		t.Errorf("requeue all: %d, %v, want 0", n, err)
+	}
+	if n, err := o.Discard(t.Context(), outbox.Filter{All: true}, 0); n != 0 || err != nil {
+		t.Errorf("discard all: %d, %v, want 0", n, err)
+	}
+	if n, err := o.Requeue(t.Context(), outbox.Filter{IDs: ids}, 0); n != 1 || err != nil {
+		t.Errorf("requeue by id: %d, %v, want 1", n, err)
+	}
+}
+
+// backlog returns an outbox with 1,200 ready messages of topic a, and one ready and one scheduled
+// message of topic b. It also returns the ids of the last two.
+func backlog(t *testing.T) (*outbox.Outbox, []uuid.UUID) {
+	t.Helper()
+	o, ids := migrated(t, outbox.Config{Lanes: 2}), []uuid.UUID{uuid.New(), uuid.New()}
+	messages := append(slices.Repeat([]outbox.Message{{Topic: "a", Type: "x"}}, 1200),
+		outbox.Message{ID: ids[0], Topic: "b", Type: "x", Key: "k"}, outbox.Message{ID: ids[1], Topic: "b", Type: "x", Delay: time.Hour})
+	if _, err := enqueue(t, o, messages...); err != nil {
+		t.Fatal(err)
+	}
+	return o, ids
+}
+
+func TestDiscardReady(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
+	ready, both := []string{outbox.Ready}, []string{outbox.Ready, outbox.Scheduled}
+	for name, c := range map[string]struct {
+		filter                  outbox.Filter
+		byID                    bool
+		limit, ready, scheduled int
+	}{
+		"All":           {filter: outbox.Filter{All: true}},
+		"Topic":         {filter: outbox.Filter{Topic: "b"}},
+		"IDs":           {byID: true, ready: 1, scheduled: 1},
+		"IDsWithLimit":  {byID: true, limit: 1, ready: 1},
+		"IDsScheduled":  {filter: outbox.Filter{States: []string{outbox.Scheduled}}, byID: true, scheduled: 1},
+		"IDsReady":      {filter: outbox.Filter{States: ready}, byID: true, ready: 1},
+		"Ready":         {filter: outbox.Filter{States: ready}, ready: 1201},
+		"ReadyOfTopic":  {filter: outbox.Filter{States: ready, Topic: "a"}, ready: 1200},
+		"ReadyOfKey":    {filter: outbox.Filter{States: ready, Key: "k"}, ready: 1},
+		"Both":          {filter: outbox.Filter{States: both, Topic: "b"}, ready: 1, scheduled: 1},
+		"BothWithLimit": {filter: outbox.Filter{States: both}, limit: 700, ready: 700},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o, ids := backlog(t)
+			if c.byID {
+				c.filter.IDs = ids
+			}
+			want := c.ready + c.scheduled
+			if n, err := o.Discardable(t.Context(), c.filter, c.limit); n != want || err != nil {
+				t.Errorf("Discardable = (%d, %v), want %d", n, err, want)
+			}
+			operator, err := o.As("me", "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if n, err := operator.Discard(t.Context(), c.filter, c.limit); n != want || err != nil {
+				t.Errorf("Discard = (%d, %v), want %d", n, err, want)
+			}
+			if s, err := o.Stats(t.Context()); int(s.Ready) != 1201-c.ready || int(s.Scheduled) != 1-c.scheduled || err != nil {
+				t.Errorf("Stats = (%+v, %v), want %d ready and %d scheduled", s, err, 1201-c.ready, 1-c.scheduled)
+			}
+		})
+	}
+}
+
+func TestReadyIsOnlyForDiscard(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
+	o, _ := backlog(t)
+	ctx, f := t.Context(), outbox.Filter{States: []string{outbox.Dead, outbox.Ready}}
+	_, requeue := o.Requeue(ctx, f, 0)
+	_, requeueable := o.Requeueable(ctx, f, 0)
+	_, parked := o.Parked(ctx, f, 0, 1)
+	for _, err := range []error{requeue, requeueable, parked} {
+		if !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), "only for discard") {
+			t.Errorf("got %v, want an error that says that the state is only for discard", err)
+		}
+	}
+	// Ignoring any of these would discard more than was meant.
+	for _, f := range []outbox.Filter{
+		{States: []string{outbox.Ready}, Until: time.Hour},
+		{States: []string{outbox.Ready}, Since: time.Hour},
+		{States: []string{outbox.Ready, "daed"}},
+		{All: true, Until: time.Hour},
+		{Topic: "orders", Since: time.Hour},
+		{IDs: []uuid.UUID{uuid.New()}, Until: time.Hour},
+	} {
+		if n, err := o.Discard(ctx, f, 0); n != 0 || !errors.Is(err, outbox.ErrInvalid) {
+			t.Errorf("Discard(%v) = (%d, %v), want ErrInvalid", f, n, err)
+		}
+		if n, err := o.Requeue(ctx, f, 0); n != 0 || !errors.Is(err, outbox.ErrInvalid) {
+			t.Errorf("Requeue(%v) = (%d, %v), want ErrInvalid", f, n, err)
+		}
+	}
+}
+
+func TestDiscardReadyIsOptional(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
+	full, ids := backlog(t)
+	o, err := outbox.New(full.DB(), plain{full.Dialect()}, outbox.Config{Lanes: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, do := range []func(context.Context, outbox.Filter, int) (int, error){o.Discardable, o.Discard} {
+		if n, err := do(t.Context(), outbox.Filter{States: []string{outbox.Scheduled, outbox.Ready}}, 0); n != 0 || !errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("with the state ready: (%d, %v), want ErrUnsupported", n, err)
+		}
+		if n, err := do(t.Context(), outbox.Filter{IDs: ids}, 0); n != 1 || err != nil {
+			t.Errorf("by id: (%d, %v), want only the scheduled message", n, err)
+		}
+	}
+}
+
+// overtaken is a dialect whose store lets a relay take the first row of each step before it is discarded.
+type overtaken struct{ dialect.Dialect }
+
+type overtakenStore struct {
+	dialect.Store
+	dialect.ReadyDiscarder
+}
+
+func (d overtaken) Bind(tables dialect.Tables) (dialect.Store, error) {
+	s, err := d.Dialect.Bind(tables)
+	discarder, _ := dialect.As[dialect.ReadyDiscarder](s)
+	return overtakenStore{s, discarder}, err
+}
+
+func (s overtakenStore) DiscardReady(ctx context.Context, db dialect.DB, lane int, rows []dialect.Ref) (int, error) {
+	if _, err := db.ExecContext(ctx, "DELETE FROM outbox WHERE seq = ?", rows[0].Place); err != nil {
+		return 0, err
+	}
+	return s.ReadyDiscarder.DiscardReady(ctx, db, lane, rows)
+}
+
+func TestDiscardGoesOnBesideARelay(t *testing.T) {
+	full, _ := backlog(t)
+	o, err := outbox.New(full.DB(), overtaken{full.Dialect()}, outbox.Config{Lanes: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := o.Discard(t.Context(), outbox.Filter{States: []string{outbox.Ready}}, 0)
+	if s, _ := o.Stats(t.Context()); n >= 1201 || s.Ready != 0 || err != nil {
+		t.Errorf("Discard = (%d, %v) and %d messages are ready, want fewer than 1201 discarded and none ready", n, err, s.Ready)
+	}
+}
+
+// An id that is both parked and ready names only the parked message.
+func TestDiscardSparesReadyTwin(t *testing.T) {
+	o, id := outboxtest.New(t, outbox.Config{}), uuid.New()
+	err := o.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
+		if _, err := o.Enqueue(ctx, tx, outbox.Message{ID: id, Topic: "a", Type: "t"}); err != nil {
+			return err
+		}
+		_, err := o.Enqueue(ctx, tx, outbox.Message{ID: id, Topic: "a", Type: "t", Delay: time.Hour})
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, ready := range []int64{1, 0} {
+		n, err := o.Discard(t.Context(), outbox.Filter{IDs: []uuid.UUID{id}}, 0)
+		if s, _ := o.Stats(t.Context()); n != 1 || err != nil || s.Ready != ready || s.Scheduled != 0 {
+			t.Errorf("Discard = %d, %v, and left %+v; want 1, and %d ready", n, err, s, ready)
+		}
+	}
+}
+
+// Discarding a retry makes its key's next message a retry. A later step of the same call must spare that one.
+func TestDiscardSparesWhatItReleases(t *testing.T) {
+	const keys = 600 // more than one step
+	for name, c := range map[string]struct {
+		states       []string
+		limit, first int // the limit, and how many first messages it discards
+		second       int // how many second messages it discards
+	}{
+		"retries":          {states: []string{outbox.Retry}, first: keys},
+		"up to a limit":    {states: []string{outbox.Retry}, limit: keys - 50, first: keys - 50},
+		"any but held":     {states: []string{outbox.Ready, outbox.Dead, outbox.Retry}, first: keys},
+		"retries and held": {states: []string{outbox.Retry, outbox.Held}, first: keys, second: keys},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o, f := failedPairs(t, keys), outbox.Filter{Topic: "a", States: c.states}
+			counted, countErr := o.Discardable(t.Context(), f, c.limit)
+			n, err := o.Discard(t.Context(), f, c.limit)
+			if want := c.first + c.second; counted != want || n != want || errors.Join(countErr, err) != nil {
+				t.Errorf("Discardable = %d, %v and Discard = %d, %v; want %d", counted, countErr, n, err, want)
+			}
+			for kind, gone := range map[string]int{"first": c.first, "second": c.second} {
+				if left, err := o.Parked(t.Context(), outbox.Filter{Type: kind}, 0, keys); len(left) != keys-gone || err != nil {
+					t.Errorf("%d %s messages are left (%v), want %d", len(left), kind, err, keys-gone)
+				}
+			}
+		})
+	}
+}
+
+// failedPairs returns an outbox where each key has a retry of type first, and a held message of type second.
+func failedPairs(t *testing.T, keys int) *outbox.Outbox {
+	t.Helper()
+	o := migrated(t, outbox.Config{Lanes: 1})
+	var messages []outbox.Message
+	for k := range keys {
+		key := strconv.Itoa(k)
+		messages = append(messages, outbox.Message{Topic: "a", Key: key, Type: "first"}, outbox.Message{Topic: "a", Key: key, Type: "second"})
+	}
+	if _, err := enqueue(t, o, messages...); err != nil {
+		t.Fatal(err)
+	}
+	var broker outboxtest.Publisher
+	broker.FailIf(func(relay.Message) error { return errors.New("refused") })
+	r, err := relay.New(o, &broker, relay.Config{UntilEmpty: true, RetryMin: time.Hour, RetryMax: time.Hour})
+	if err == nil {
+		err = r.Run(t.Context())
+	}
+	if s, _ := o.Stats(t.Context()); err != nil || s.Retry != int64(keys) || s.Held != int64(keys) {
+		t.Fatalf("the relay returned %v and left %+v, want %d retries and as many held", err, s, keys)
+	}
+	return o
+}
+
+// fatalStore lets each requeued message die again at once.
+type fatalStore struct{ dialect.Store }
+
+func (s fatalStore) Unwrap() dialect.Store { return s.Store }
+
+func (s fatalStore) Requeue(ctx context.Context, db dialect.DB, f dialect.Filter, limit int) (int, error) {
+	n, err := s.Store.Requeue(ctx, db, f, limit)
+	_, died := db.ExecContext(ctx, "UPDATE outbox_parked SET state = 'dead', available_at = NULL, type = type || '+' WHERE state = 'retry'")
+	return n, errors.Join(err, died)
+}
+
+func TestRequeueTakesEachMessageOnce(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
+	const dead = 2100 // more than a page
+	for _, builtIn := range []bool{true, false} {
+		full := withDead(t, dead)
+		d := wrapped{full.Dialect(), func(s dialect.Store) dialect.Store { return fatalStore{s} }}
+		if !builtIn {
+			d.Dialect = plain{full.Dialect()}
+		}
+		o, err := outbox.New(full.DB(), d, outbox.Config{Lanes: 2})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n, err := o.Requeue(t.Context(), outbox.Filter{All: true}, 2*dead)
+		once, _ := o.Requeueable(t.Context(), outbox.Filter{Type: "t+"}, 0)
+		if n != dead || once != dead || err != nil {
+			t.Errorf("built in %t: Requeue = %d, %v, and took %d messages once; want %d", builtIn, n, err, once, dead)
+		}
+	}
+}
+
+func TestSelectionTakesLittleMemory(t *testing.T) {
+	long.Nightly(t, "writes 200,000 messages")
+	const dead = 200_000
+	o := withDead(t, dead)
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	before := heap()
+	s, err := o.SelectDiscard(t.Context(), outbox.Filter{All: true}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if grown := heap() - before; s.Len() != dead || grown > 4<<20 {
+		t.Errorf("a selection of %d messages takes %d bytes, want %d in at most 4 MiB", s.Len(), grown, dead)
+	}
+}
+
+func TestApplyRefusesOtherSelections(t *testing.T) {
+	o := withDead(t, 3)
+	operator, err := o.As("me", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	selected := func(o *outbox.Outbox) *outbox.Selection {
+		s, err := o.SelectDiscard(t.Context(), outbox.Filter{All: true}, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	used, closed := selected(o), selected(o)
+	if n, err := operator.Apply(t.Context(), used); n != 1 || errors.Join(err, closed.Close()) != nil {
+		t.Fatalf("Apply = %d, %v, want 1", n, err)
+	}
+	for name, s := range map[string]*outbox.Selection{"used": used, "closed": closed, "foreign": selected(withDead(t, 1)), "nil": nil} {
+		if n, err := operator.Apply(t.Context(), s); n != 0 || !errors.Is(err, outbox.ErrInvalid) {
+			t.Errorf("Apply of a %s selection = %d, %v, want ErrInvalid", name, n, err)
+		}
+	}
+	if log, err := o.Audit(t.Context(), 0, 10); err != nil || len(log) != 1 || log[0].Selection != "--all --state dead --limit 1" {
+		t.Errorf("Audit = %+v, %v, want the one discard", log, err)
+	}
+}
+
+func TestSelectionAfterTheClockWentBack(t *testing.T) {
+	o := withDead(t, 3)
+	future := time.Now().Add(time.Hour).UnixMicro()
+	if _, err := o.DB().ExecContext(t.Context(), "UPDATE outbox_parked SET created_at = ?1, parked_at = ?1", future); err != nil {
+		t.Fatal(err)
+	}
+	if n, err := o.Requeue(t.Context(), outbox.Filter{All: true}, 0); n != 3 || err != nil {
+		t.Errorf("Requeue = %d, %v, want 3", n, err)
+	}
+}
+
+// An engine from another module replays in the order of its done table.
+func TestDiscardKeepsOrderForOtherEngines(t *testing.T) {
+	long.NightlyUnderRace(t, "works through a backlog on one goroutine")
+	full := withDead(t, 1200)
+	o, err := outbox.New(full.DB(), plain{full.Dialect()}, outbox.Config{Lanes: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n, err := o.Discard(t.Context(), outbox.Filter{All: true}, 0); n != 1200 || err != nil {
+		t.Fatalf("Discard = %d, %v, want 1200", n, err)
+	}
+	const query = "SELECT count(*) FROM outbox_done a JOIN outbox_done b ON b.pos = a.pos + 1 AND b.lane = a.lane AND b.seq < a.seq"
+	var late int
+	if err := o.DB().QueryRowContext(t.Context(), query).Scan(&late); late != 0 || err != nil {
+		t.Errorf("%d done rows follow a newer one (%v), want none", late, err)
+	}
+}
+
+// withBadPayload returns an outbox with one dead message, whose payload is "EURO", after a further statement.
+func withBadPayload(t *testing.T, statement string) (*outbox.Outbox, uuid.UUID) {
+	t.Helper()
+	o := migrated(t, outbox.Config{Limits: outbox.Limits{Payload: 20, Headers: 10}})
+	ids, err := enqueue(t, o, outbox.Message{Topic: "t", Type: "t", Payload: []byte(`"EURO"`), Headers: map[string]string{"a": "b"}, Delay: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = o.DB().ExecContext(t.Context(), `UPDATE outbox_parked SET state = 'dead', seq = 1, available_at = NULL;`+statement)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return o, ids[0]
+}
+
+func requeueEdited(t *testing.T, o *outbox.Outbox, why string, e outbox.Edit) error {
+	t.Helper()
+	operator, err := o.As("ann", why)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return operator.RequeueEdited(t.Context(), e)
+}
+
+const setParked = `UPDATE outbox_parked SET `
+
+func TestEditAccepts(t *testing.T) {
+	const once = `{"a":"b","outboxedited":"1"}` // more than Limits.Headers
+	for _, c := range []struct{ statement, payload, headers string }{
+		{"", strings.Repeat("1", 20), once},
+		{setParked + `content_type = 'text/plain'`, "EUR", once},
+		{setParked + `payload = x'ff'`, "\xfe", once},
+		{setParked + `payload = NULL`, "1", once},
+		{setParked + `headers = 'null'`, "1", `{"outboxedited":"1"}`},
+		{setParked + `headers = '{"outboxedited":"9"}'`, "1", `{"outboxedited":"10"}`},
+	} {
+		o, id := withBadPayload(t, c.statement)
+		err := requeueEdited(t, o, "typo", outbox.Edit{ID: id, Payload: []byte(c.payload)})
+		got, _, _ := o.Content(t.Context(), id, true)
+		if err != nil || string(got.Payload) != c.payload || got.Headers != c.headers {
+			t.Errorf("%q: got %q with %s and the error %v", c, got.Payload, got.Headers, err)
+		}
+	}
+}
+
+func TestEditRefuses(t *testing.T) {
+	shown := sha256.Sum256([]byte(`"EURO"`))
+	for _, c := range []struct {
+		statement, payload string
+		kind               error
+		says               string
+	}{
+		{"", "", outbox.ErrInvalid, "is empty"},
+		{"", `"EURO"`, outbox.ErrInvalid, "the same"},
+		{"", strings.Repeat("1", 21), outbox.ErrInvalid, "the limit is 20"},
+		{"", "{\n\"ä\":1,}", outbox.ErrInvalid, "line 2, column 7"},
+		{"", "\"\xe4\"", outbox.ErrInvalid, "UTF-8"},
+		{setParked + `content_type = 'application/a+json; v=1'`, " ", outbox.ErrInvalid, "must be JSON"},
+		{setParked + `payload = x'32'`, "1", outbox.ErrInvalid, "since it was shown"},
+		{setParked + `headers = 'erased'`, "1", outbox.ErrInvalid, "erased"},
+		{setParked + `headers = '{"a":1}'`, "1", outbox.ErrInvalid, "headers"},
+		{setParked + `type = 'outbox.undecodable'`, "1", outbox.ErrInvalid, "decoded"},
+		{setParked + `type = 'outbox.lost', headers = '{"outbox-reason":"x"}'`, "1", outbox.ErrInvalid, "loss"},
+		{`INSERT INTO outbox_parked (lane, seq, id, topic, type, state) SELECT lane, 2, id, topic, type, state FROM outbox_parked`, "1", outbox.ErrInvalid, "several"},
+		{setParked + `state = 'retry', available_at = 1`, "1", outbox.ErrNotDead, "not dead"},
+		{`DELETE FROM outbox_parked`, "1", outbox.ErrNotDead, "does not exist"},
+	} {
+		o, id := withBadPayload(t, c.statement)
+		edit := outbox.Edit{ID: id, Payload: []byte(c.payload), OldSHA256: shown[:]}
+		for _, err := range []error{o.CheckEdit(t.Context(), edit), requeueEdited(t, o, "typo", edit)} {
+			if !errors.Is(err, c.kind) || !strings.Contains(err.Error(), c.says) {
+				t.Errorf("%+v: got %v", c, err)
+			}
+		}
+	}
+}
+
+func TestEditNeedsAReasonAndAnEditor(t *testing.T) {
+	o, id := withBadPayload(t, "")
+	edit := outbox.Edit{ID: id, Payload: []byte("1")}
+	if err := requeueEdited(t, o, " ", edit); !errors.Is(err, outbox.ErrInvalid) {
+		t.Errorf("without a reason: got %v", err)
+	}
+	basic, err := outbox.New(o.DB(), plain{o.Dialect()}, outbox.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := requeueEdited(t, basic, "typo", edit); !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("on another engine: got %v", err)
+	}
+}
+
+func TestFailedEditKeepsThePayload(t *testing.T) {
+	for trigger, says := range map[string]string{
+		`UPDATE OF payload ON outbox_parked BEGIN SELECT RAISE(IGNORE)`:                   "did not store",
+		`UPDATE OF state ON outbox_parked BEGIN SELECT RAISE(IGNORE)`:                     "cannot be requeued",
+		`INSERT ON outbox_audit BEGIN SELECT RAISE(ABORT, 'full')`:                        "audit cannot be written",
+		`INSERT ON outbox_audit BEGIN ` + setParked + `state = 'retry', available_at = 1`: "not dead",
+	} {
+		o, id := withBadPayload(t, `CREATE TRIGGER fault BEFORE `+trigger+`; END`)
+		err := requeueEdited(t, o, "typo", outbox.Edit{ID: id, Payload: []byte("1")})
+		got, _, _ := o.Content(t.Context(), id, true)
+		if err == nil || !strings.Contains(err.Error(), says) || string(got.Payload) != `"EURO"` {
+			t.Errorf("%s: got the payload %q and the error %v", trigger, got.Payload, err)
+		}
+	}
+}

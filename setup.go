@@ -1,0 +1,185 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
+	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+)
+
+// Migrate creates or upgrades the tables and returns the versions it applied. On
+// engines with schemas, it also creates Config.Schema if that is missing. Several
+// processes may call it at once.
+//
+// If the database refuses an upgrade that the outbox can run without, for example because
+// the user may not create tables, Migrate logs a warning and returns no error. The same goes for the
+// routines that producers in other languages call (docs/producers.md), which Migrate creates last.
+func (o *Outbox) Migrate(ctx context.Context) ([]int, error) {
+	applied, err := o.store.Migrate(ctx, o.db)
+	if err != nil && len(applied) == 0 && o.dialect.Classify(err) == dialect.Other && o.lacksOnlyOptionalSteps(ctx) {
+		o.warn(ctx, "an optional schema upgrade failed: run `outbox migrate` as the tables' owner: "+err.Error())
+		return nil, nil
+	}
+	if err != nil {
+		return applied, o.wrap("migrate", err)
+	}
+	_, warning := sqlroutine.Install(ctx, o.store, o.db)
+	if warning != "" {
+		o.warn(ctx, warning)
+	}
+	return applied, nil
+}
+
+// lacksOnlyOptionalSteps reports whether the schema is out of date but works.
+func (o *Outbox) lacksOnlyOptionalSteps(ctx context.Context) bool {
+	in, err := o.store.Inspect(ctx, o.db)
+	_, newest := o.versions()
+	return err == nil && in.Version < newest && len(o.Problems(in)) == 0
+}
+
+// Schema returns the DDL of the tables, for people to read or run. `outbox schema --routines` prints that of the routines.
+func (o *Outbox) Schema() []dialect.Step { return o.store.Steps() }
+
+// Check compares the database with what the outbox needs: server version, driver,
+// session settings, tables, counters, schema version and number of lanes. The error
+// matches [ErrNotReady] and names every problem with its remedy. Findings that do not
+// stop the outbox go to Config.Logger, once each. If the outbox has moved, the error says
+// where and also matches [ErrMoved].
+func (o *Outbox) Check(ctx context.Context) error {
+	in, err := o.store.Inspect(ctx, o.db)
+	if err != nil {
+		return o.wrap("check", err)
+	}
+	o.noteMove(ctx, &in)
+	for _, warning := range o.Warnings(in) {
+		o.warn(ctx, warning)
+	}
+	if problems := o.Problems(in); len(problems) > 0 {
+		err = fmt.Errorf("check (%s): %w: %s", o.dialect.Name(), ErrNotReady, strings.Join(problems, "; "))
+	}
+	if in.MovedTo != "" {
+		return movedError{err}
+	}
+	return err
+}
+
+// warn logs each distinct warning once.
+func (o *Outbox) warn(ctx context.Context, warning string) {
+	warning = shell.Address(warning, shell.Selector(o.tables))
+	_, logged := o.warned.LoadOrStore(warning, nil)
+	if !logged {
+		cmp.Or(o.logger, slog.Default()).WarnContext(ctx, "outbox needs attention", "engine", o.dialect.Name(), "finding", warning)
+	}
+}
+
+// Problems returns the findings of an inspection that keep the outbox from working, each with its remedy.
+func (o *Outbox) Problems(in dialect.Inspection) []string {
+	problems := slices.Clone(in.Problems)
+	switch needed, newest := o.versions(); {
+	case in.Version == 0 && in.Lanes > 0 && len(problems) > 0: // the engine found emptied tables
+	case in.Version == 0 && slices.ContainsFunc(problems, sqlstore.IsNotOurs):
+	case in.Version == 0:
+		where := ""
+		if o.tables.Schema != "" {
+			where = fmt.Sprintf(" in schema %q", o.tables.Schema)
+		}
+		problems = append(problems, fmt.Sprintf("the tables with prefix %q do not exist%s: run `outbox migrate`, call Migrate, or check schema and prefix", o.tables.Prefix, where))
+	case in.Version < needed:
+		problems = append(problems, fmt.Sprintf("the schema is version %d and this program needs %d: %s", in.Version, needed, diagnose.Migrate))
+	case cmp.Or(in.Serves, in.Version) > newest:
+		problems = append(problems, fmt.Sprintf("the schema is version %d and this program knows %d: upgrade the program", in.Version, newest))
+	}
+	if in.Version > 0 && in.Lanes != o.tables.Lanes {
+		problems = append(problems, (&dialect.LanesError{Schema: in.Lanes, Set: o.tables.Lanes}).Error())
+	}
+	return shell.AddressAll(problems, shell.Selector(o.tables))
+}
+
+// Warnings returns the findings of an inspection that deserve attention but do not stop the
+// outbox, each with its remedy.
+func (o *Outbox) Warnings(in dialect.Inspection) []string {
+	warnings := slices.Clone(in.Warnings)
+	if needed, newest := o.versions(); needed <= in.Version && in.Version < newest {
+		warnings = append(warnings, fmt.Sprintf("the schema is version %d and works, but version %d is available: %s", in.Version, newest, diagnose.Migrate))
+	}
+	return shell.AddressAll(warnings, shell.Selector(o.tables))
+}
+
+// versions returns the oldest schema this program runs on and the newest it knows.
+func (o *Outbox) versions() (needed, newest int) {
+	for _, step := range o.store.Steps() {
+		newest = step.Version
+		if !step.Optional {
+			needed = step.Version
+		}
+	}
+	return needed, newest
+}
+
+// Inspect reports the state of the server and the schema.
+func (o *Outbox) Inspect(ctx context.Context) (dialect.Inspection, error) {
+	in, err := o.store.Inspect(ctx, o.db)
+	if err == nil {
+		o.noteMove(ctx, &in)
+	}
+	return in, o.wrap("inspect", err)
+}
+
+// noteMove replaces the inspection's problems if the outbox is moving or has moved, since their remedies do not
+// apply then. It reads the move from the lanes' owners, because producers, relays and operators may all read the
+// lane table. Users who cannot read it learn of the move when their first write fails.
+func (o *Outbox) noteMove(ctx context.Context, in *dialect.Inspection) {
+	viewer, ok := dialect.As[dialect.Viewer](o.store)
+	if !ok || in.Version == 0 {
+		return
+	}
+	lanes, _ := viewer.ViewLanes(ctx, o.db)
+	for _, lane := range lanes {
+		if lane.Left < 365*24*time.Hour {
+			continue // only a move holds a lane this long; the owner alone could be a relay's name
+		}
+		if to, ok := strings.CutPrefix(lane.Owner, dialect.MovedTo); ok {
+			in.MovedTo, in.Problems = to, []string{lane.Owner + ": use it there"}
+		} else if to, ok := strings.CutPrefix(lane.Owner, dialect.MovingTo); ok {
+			in.MovedTo, in.Problems = to, []string{lane.Owner + ": use it there, and run `outbox move` again if it has stopped, or with --cancel to give it up"}
+		} else if lane.Owner == dialect.MovingHere {
+			in.Problems = []string{lane.Owner + ": wait for `outbox move`, or run it again if it has stopped; --cancel or --abandon gives it up"}
+		}
+	}
+}
+
+// NewIdentity gives the outbox a new random id. Call it on a copy or a restored backup that has
+// the same database and schema names as the original, if both are in use. Otherwise the two count
+// as one outbox. See [dialect.Inspection.Identity].
+//
+// If the engine stores no id, the error matches [errors.ErrUnsupported].
+func (o *Outbox) NewIdentity(ctx context.Context) error {
+	const op = "new identity"
+	store, ok := dialect.As[dialect.Identifier](o.store)
+	if !ok {
+		return fmt.Errorf("%s: %s stores no id: %w", op, o.dialect.Name(), errors.ErrUnsupported)
+	}
+	in, err := o.Inspect(ctx)
+	if err != nil {
+		return err
+	}
+	if in.MovedTo != "" || len(in.Problems) == 1 && strings.HasPrefix(in.Problems[0], dialect.MovingHere) {
+		return fmt.Errorf("%s: %w: %s", op, ErrNotReady, in.Problems[0]) // the other side of the move relies on the id
+	}
+	if in.Identity == "" {
+		return fmt.Errorf("%s: %w: the outbox has no id yet: run `outbox migrate%s` or call Migrate", op, ErrNotReady, shell.Selector(o.tables))
+	}
+	return o.wrap(op, store.SetID(ctx, o.db, uuid.New()))
+}
