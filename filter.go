@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -99,21 +100,33 @@ func (f Filter) forReplay() (selection.Filter, error) {
 	return d, err
 }
 
-// withoutStates converts all fields of f except States.
-func (f Filter) withoutStates() (selection.Filter, error) {
-	d := selection.Filter{
-		Error: f.Error, ExactError: f.ExactError,
-		EnqueuedSince: f.EnqueuedSince, EnqueuedBefore: f.EnqueuedBefore, EnqueuedWithin: f.EnqueuedWithin,
+// withoutStates converts all fields of f except States. It refuses a field that it does not know, because
+// ignoring one would select too many messages.
+func (f Filter) withoutStates() (d selection.Filter, _ error) {
+	rest := f
+	rest.States = nil
+	d.Conditions = selection.Conditions{
+		Error:          take(&rest.Error),
+		ExactError:     take(&rest.ExactError),
+		EnqueuedSince:  take(&rest.EnqueuedSince).UTC(),
+		EnqueuedBefore: take(&rest.EnqueuedBefore).UTC(),
+		EnqueuedWithin: take(&rest.EnqueuedWithin),
 	}
 	d.Filter = dialect.Filter{
-		All: f.All, Topic: f.Topic, Type: f.Type,
-		DoneWithin: f.Since, DoneBefore: f.Until, OlderThan: f.OlderThan,
+		All:        take(&rest.All),
+		Topic:      take(&rest.Topic),
+		Type:       take(&rest.Type),
+		DoneWithin: take(&rest.Since),
+		DoneBefore: take(&rest.Until),
+		OlderThan:  take(&rest.OlderThan),
 	}
-	for _, id := range f.IDs {
+	for _, id := range take(&rest.IDs) {
 		d.IDs = append(d.IDs, id)
 	}
-	if f.Key != "" || f.EmptyKey {
-		d.Key = sql.Null[string]{V: f.Key, Valid: true}
+	key, emptyKey := take(&rest.Key), take(&rest.EmptyKey)
+	d.Key = sql.Null[string]{V: key, Valid: key != "" || emptyKey}
+	if !rest.IsEmpty() {
+		return d, &InvalidError{Field: "filter", Reason: "has a field that the outbox cannot apply: report this as a bug"}
 	}
 	if f.Since < 0 || f.Until < 0 {
 		return d, &InvalidError{Field: "since and until", Reason: "are ages: give durations of 0 or more"}
@@ -127,13 +140,21 @@ func (f Filter) withoutStates() (selection.Filter, error) {
 	return d, nil
 }
 
+// take returns a field's value, and clears the field.
+func take[T any](field *T) (value T) {
+	value, *field = *field, value
+	return value
+}
+
 // IsEmpty reports whether f selects nothing. Requeue, Discard and Replay refuse such a filter.
 func (f Filter) IsEmpty() bool {
-	byContent := len(f.IDs) > 0 || f.Key != "" || f.EmptyKey || f.Topic != "" || f.Type != ""
-	byFate := len(f.States) > 0 || f.Error != "" || f.ExactError
-	byAge := f.Since > 0 || f.Until > 0 || f.OlderThan != 0 || f.EnqueuedWithin != 0
-	byTime := !f.EnqueuedSince.IsZero() || !f.EnqueuedBefore.IsZero()
-	return !f.All && !byContent && !byFate && !byAge && !byTime
+	// Some fields have other values than zero that mean "not set".
+	if len(f.IDs) == 0 && len(f.States) == 0 {
+		f.IDs, f.States = nil, nil
+	}
+	f.Since, f.Until = max(f.Since, 0), max(f.Until, 0)
+	f.EnqueuedSince, f.EnqueuedBefore = f.EnqueuedSince.UTC(), f.EnqueuedBefore.UTC()
+	return reflect.ValueOf(f).IsZero()
 }
 
 // ForParked returns f as Requeue and Discard apply it: without States or IDs, it selects
@@ -206,7 +227,7 @@ func formatBound(t time.Time) string {
 
 // supports returns an error if the store would ignore a part of f.
 func (o *Outbox) supports(f selection.Filter) error {
-	if f.Timed() && !o.source().Full() {
+	if f.NeedsFull() && !o.source().Full() {
 		return fmt.Errorf("%s cannot select messages by the time of their enqueue: %w", o.dialect.Name(), errors.ErrUnsupported)
 	}
 	if _, ok := dialect.As[dialect.Controller](o.store); !ok && f.OlderThan != 0 {

@@ -3,8 +3,12 @@ package outbox_test
 import (
 	"context"
 	"errors"
+	"reflect"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 )
@@ -37,5 +41,82 @@ func TestEmptyFilterChangesNothing(t *testing.T) {
 	}
 	if _, err := o.Requeue(t.Context(), outbox.Filter{States: []string{"asleep"}}, 0); !errors.Is(err, outbox.ErrInvalid) {
 		t.Errorf("unknown state: %v, want ErrInvalid", err)
+	}
+}
+
+// Each field of a filter must narrow every command, or be refused.
+func TestNoFilterFieldIsIgnored(t *testing.T) {
+	const century = 100 * 365 * 24 * time.Hour
+	// No message matches any of these fields.
+	misses := reflect.ValueOf(outbox.Filter{
+		IDs: []uuid.UUID{{1}}, Key: "other", EmptyKey: true, Topic: "other", Type: "other",
+		States: []string{outbox.Expired}, Error: "other", ExactError: true,
+		Since: time.Second, Until: century, OlderThan: century, EnqueuedWithin: time.Second,
+		EnqueuedBefore: time.Now().Add(-century), EnqueuedSince: time.Now().Add(century),
+	})
+	ctx := t.Context()
+	o := withDead(t, 2)
+	if _, err := o.Discard(ctx, outbox.Filter{All: true}, 1); err != nil {
+		t.Fatal(err)
+	}
+	_, err := o.DB().ExecContext(ctx, `UPDATE outbox_parked SET created_at = 1, reason = 'failed';
+		UPDATE outbox_done SET created_at = 1, done_at = 1, reason = 'failed', outcome = 'published'`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var position string
+	progress := func(_ int, resume string) { position = resume }
+	commands := map[string]func(context.Context, outbox.Filter, int) (int, error){
+		"requeue": o.Requeueable, "discard": o.Discardable, "replay": o.Replayable,
+	}
+	refused := map[string][]string{
+		"requeue": {"States", "Since", "Until"},
+		"discard": {"States", "Since", "Until"},
+		"replay":  {"OlderThan", "EnqueuedBefore"},
+	}
+	for command, count := range commands {
+		if n, err := count(ctx, outbox.Filter{All: true}, 0); n != 1 || err != nil {
+			t.Fatalf("%s of all: %d, %v; want 1", command, n, err)
+		}
+	}
+	if _, err := o.ReplayWith(ctx, outbox.Filter{All: true}, outbox.ReplayOptions{DryRun: true, Progress: progress}); err != nil {
+		t.Fatal(err)
+	}
+	for i := range misses.NumField() {
+		name := misses.Type().Field(i).Name
+		if name == "All" {
+			continue
+		}
+		if misses.Field(i).IsZero() {
+			t.Fatalf("give %s a value in this test", name)
+		}
+		var f outbox.Filter
+		reflect.ValueOf(&f).Elem().Field(i).Set(misses.Field(i))
+		if f.IsEmpty() || f.String() == "" {
+			t.Errorf("%s: IsEmpty is %t, and String is %q", name, f.IsEmpty(), f)
+		}
+		f.All = true
+		for command, count := range commands {
+			var want error
+			if slices.Contains(refused[command], name) {
+				want = outbox.ErrInvalid
+			}
+			if n, err := count(ctx, f, 0); n != 0 || !errors.Is(err, want) {
+				t.Errorf("%s by %s: %d, %v; want 0, %v", command, name, n, err, want)
+			}
+		}
+		_, err := o.ReplayWith(ctx, f, outbox.ReplayOptions{DryRun: true, Resume: position})
+		inPosition := name == "Since" || name == "Until"
+		if !inPosition && !errors.Is(err, outbox.ErrInvalid) {
+			t.Errorf("%s: resuming another replay gives %v, want ErrInvalid", name, err)
+		}
+	}
+}
+
+func TestUnsetFieldsLeaveAFilterEmpty(t *testing.T) {
+	zero := time.Time{}.Local()
+	f := outbox.Filter{IDs: []uuid.UUID{}, States: []string{}, Since: -1, Until: -1, EnqueuedSince: zero, EnqueuedBefore: zero}
+	if !f.IsEmpty() {
+		t.Errorf("%#v is not empty", f)
 	}
 }

@@ -12,6 +12,11 @@ import (
 // A Filter adds conditions that are checked here, so that no engine's collation or clock arithmetic has a say.
 type Filter struct {
 	dialect.Filter
+	Conditions
+}
+
+// Conditions are the part of a filter that no store sees. The times are in UTC, so that == recognizes a zero one.
+type Conditions struct {
 	Error          string
 	ExactError     bool
 	EnqueuedWithin time.Duration
@@ -20,11 +25,11 @@ type Filter struct {
 }
 
 // Plain reports whether a store can apply all of f.
-func (f *Filter) Plain() bool { return f.Error == "" && !f.ExactError && !f.Timed() }
+func (f *Filter) Plain() bool { return f.Conditions == Conditions{} }
 
-// Timed reports whether f adds a bound on the time of the enqueue.
-func (f *Filter) Timed() bool {
-	return f.EnqueuedWithin != 0 || !f.EnqueuedSince.IsZero() || !f.EnqueuedBefore.IsZero()
+// NeedsFull reports whether only a full source can apply f. Any other can check just the error.
+func (f *Filter) NeedsFull() bool {
+	return f.Conditions != Conditions{Error: f.Error, ExactError: f.ExactError}
 }
 
 // accepts reports whether r meets the added conditions. Ages count back from begun.
