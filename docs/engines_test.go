@@ -30,7 +30,7 @@ var capabilities = map[string][]func(dialect.Dialect) bool{
 	"revisions":                          {has[dialect.Reviser]},
 	"pauses, rate limits, cancels":       {has[dialect.Controller], has[dialect.Canceler]},
 	"web page and audit":                 {has[dialect.Viewer], has[dialect.WaitViewer], has[dialect.Roster], has[dialect.Auditor]},
-	"undo, edit, erase":                  {has[dialect.ReadyDiscarder], has[optional.Repairer], has[optional.Editor], has[optional.KeySearcher]},
+	"undo, edit, erase":                  {has[dialect.ReadyDiscarder], has[optional.Describer], has[optional.Editor]},
 	"moves":                              {has[dialect.Mover]},
 	"batched inbox, one row per message": {has[optional.Recorder]},
 	"other outboxes in `status`":         {has[optional.Catalog]},

@@ -15,9 +15,10 @@ import (
 // Move implements [dialect.Mover]. The fence checks a user variable, because a trigger that read
 // the move's table would lock its row.
 func (s *store) Move(db dialect.DB) dialect.Move {
+	base := s.SQL()
+	base.Expand, base.Write = s.moveNames, passFence
 	return sqlmove.New(db, sqlmove.Engine{
-		Tables: s.tables, Expand: s.moveNames, Classify: engine{}.Classify,
-		Read: read, Write: passFence,
+		SQL: base, Tables: s.tables,
 		// DDL commits implicitly, so only the migration lock keeps two movers' DDL from interleaving.
 		Alter: func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
 			err := s.alter(ctx, db, 1, migrateWait, s.inSchema(ctx, do))
@@ -36,22 +37,9 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		Untrigger: func(t sqlmove.Trigger) string { return "DROP TRIGGER IF EXISTS " + t.Qualified },
 		Needless:  func(err error) bool { return hasNumber(err, 1359) }, // ER_TRG_ALREADY_EXISTS
 
-		Now: "UTC_TIMESTAMP(6)", Never: "TIMESTAMP'2200-01-01 00:00:00'",
-		Key: "{key}", Length: "OCTET_LENGTH", SeqIndex: true, Rows: 100,
+		Never: "TIMESTAMP'2200-01-01 00:00:00'", Length: "OCTET_LENGTH", Rows: 100,
 		// Set this column explicitly. The move's trigger would make its default wrong; see failSQL.
 		Scheduled: "scheduled",
-		Select: func(c sqlmove.Column, name string) string {
-			if c.Kind == sqlmove.Time {
-				return "TIMESTAMPDIFF(MICROSECOND, " + epoch + ", " + name + ")"
-			}
-			return name
-		},
-		Value: func(c sqlmove.Column, mark string) string {
-			if c.Kind == sqlmove.Time {
-				return epoch + " + INTERVAL " + mark + " MICROSECOND"
-			}
-			return mark
-		},
 
 		LastSeq: func(ctx context.Context) (last int64, err error) {
 			err = read(ctx, db, func(tx *sql.Tx) error {

@@ -20,9 +20,9 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 	empty := []sqlmove.Column{{Name: "payload_empty", Kind: sqlmove.Flag, Field: func(r *dialect.Record) any {
 		return new(r.HasPayload && len(r.Payload) == 0)
 	}}}
+	base := s.SQL()
 	e := sqlmove.Engine{
-		Tables: s.tables, Expand: s.name, Classify: engine{}.Classify,
-		Read: read, Write: s.write, Alter: s.write,
+		SQL: base, Tables: s.tables, Alter: s.write,
 
 		Create: []string{`CREATE TABLE {object:move} (one NUMBER(1) NOT NULL PRIMARY KEY, mover NUMBER(19) NOT NULL, pass NUMBER(1) NOT NULL, state BLOB) SEGMENT CREATION IMMEDIATE LOGGING
 LOB (state) STORE AS (NOCACHE LOGGING)`},
@@ -39,16 +39,16 @@ LOB (state) STORE AS (NOCACHE LOGGING)`},
 		Untrigger: func(t sqlmove.Trigger) string { return "DROP TRIGGER " + t.Qualified },
 		Needless:  func(err error) bool { return hasCode(err, 4080) }, // no such trigger
 
-		Now: now, Never: "TIMESTAMP '2200-01-01 00:00:00'",
-		Mark: ":", Key: "key", Length: "DBMS_LOB.GETLENGTH", AnyLane: "t.lane IN (SELECT lane FROM {lane})",
-		Limit:  func(query string, rows int) string { return fmt.Sprintf("%s FETCH FIRST %d ROWS ONLY", query, rows) },
-		Select: moveSelect, Arg: moveArg, Rows: 1, NullHeaders: noHeaders,
+		Never:  "TIMESTAMP '2200-01-01 00:00:00'",
+		Length: "DBMS_LOB.GETLENGTH", AnyLane: "t.lane IN (SELECT lane FROM {lane})",
+		Payload: "CASE WHEN t.payload_empty = 1 OR DBMS_LOB.GETLENGTH(t.payload) > 0 THEN 1 END",
+		Arg:     moveArg, Rows: 1, NullHeaders: noHeaders,
 		Value: func(c sqlmove.Column, mark string) string {
 			switch {
 			case c.Name == "available_at":
 				return strings.Replace(farInstant, "?", mark, 1)
 			case c.Kind == sqlmove.Time:
-				return strings.Replace(instant, "?", mark, 1)
+				return base.Time(mark)
 			}
 			return mark
 		},
@@ -87,18 +87,6 @@ func (s *store) drawSeq(ctx context.Context, db dialect.DB) (int64, error) {
 		}
 	}
 	return 0, fmt.Errorf("user %q cannot see the identity of %s: use the owner's account", st.user, s.name("{ready}"))
-}
-
-func moveSelect(c sqlmove.Column, name string) string {
-	switch {
-	case c.Kind == sqlmove.Time:
-		return "{micros " + name + " - " + epoch + "}"
-	case c.Name == "state":
-		return "CASE t.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END"
-	case c.Name == "payload" && c.Kind == sqlmove.Presence:
-		return "CASE WHEN t.payload_empty = 1 OR DBMS_LOB.GETLENGTH(t.payload) > 0 THEN 1 END"
-	}
-	return name
 }
 
 func moveArg(c sqlmove.Column, value any) any {

@@ -32,9 +32,12 @@ const (
 // writing user needs no privilege on the move's table.
 func (s *store) Move(db dialect.DB) dialect.Move {
 	untrigger := func(t sqlmove.Trigger) string { return "DROP TRIGGER IF EXISTS " + t.Name + " ON " + t.Table }
+	base := s.SQL()
+	base.Read, base.Write = s.moveTx(moveReadSQL), s.moveTx(moveWriteSQL)
+	base.Expand, base.Micros = s.name, moveMicros
+	base.Now = "(SELECT " + base.Now + ")" // Citus refuses a bare call inside a CASE
 	return sqlmove.New(db, sqlmove.Engine{
-		Tables: s.tables, Expand: s.name, Classify: engine{}.Classify,
-		Read: s.moveTx(moveReadSQL), Write: s.moveTx(moveWriteSQL), Alter: s.moveTx(moveAlterSQL),
+		SQL: base, Tables: s.tables, Alter: s.moveTx(moveAlterSQL),
 
 		Create: []string{
 			`CREATE TABLE {object:move} (one integer PRIMARY KEY, mover bigint NOT NULL, pass integer NOT NULL, state bytea)`,
@@ -54,10 +57,9 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		},
 		Untrigger: untrigger,
 
-		// Citus refuses a bare call inside a CASE.
-		Now: "(SELECT statement_timestamp())", Never: "timestamptz '2200-01-01 00:00:00+00'",
-		Mark: "$", Key: "key", Length: "octet_length", AnyLane: "t.lane = ANY (ARRAY(SELECT lane FROM {lane}))",
-		Select: moveSelect, Value: moveValue, Arg: sqlmove.TextAsString, Rows: 50,
+		Never:  "timestamptz '2200-01-01 00:00:00+00'",
+		Length: "octet_length", AnyLane: "t.lane = ANY (ARRAY(SELECT lane FROM {lane}))",
+		Value: moveValue, Arg: sqlmove.TextAsString, Rows: 50,
 		Insert: func(into string, rows []string, _ bool) string {
 			return into + " OVERRIDING SYSTEM VALUE VALUES " + strings.Join(rows, ", ")
 		},
@@ -97,18 +99,11 @@ func (s *store) moveTx(settings string) sqlstore.Reader {
 	}
 }
 
-// moveSelect and moveValue convert seconds and microseconds separately. Together they would
+// moveMicros and moveValue convert seconds and microseconds separately. Together they would
 // exceed the precision of a float for distant times.
-func moveSelect(c sqlmove.Column, name string) string {
-	switch c.Kind {
-	case sqlmove.ID:
-		return "uuid_send(" + name + ")"
-	case sqlmove.Time:
-		name += " AT TIME ZONE 'UTC'"
-		return "date_part('epoch', date_trunc('minute', " + name + "))::bigint * 1000000 + date_part('microseconds', " + name + ")::bigint"
-	default:
-		return name
-	}
+func moveMicros(time string) string {
+	time += " AT TIME ZONE 'UTC'"
+	return "date_part('epoch', date_trunc('minute', " + time + "))::bigint * 1000000 + date_part('microseconds', " + time + ")::bigint"
 }
 
 func moveValue(c sqlmove.Column, mark string) string {

@@ -12,13 +12,11 @@ import (
 
 // Move implements [dialect.Mover].
 func (s *store) Move(db dialect.DB) dialect.Move {
+	// The move's own objects are qualified, or SQLite would find those of an attached file.
+	base := s.SQL()
+	base.Expand = func(text string) string { return s.name(strings.ReplaceAll(text, "{schema}", "main")) }
 	return sqlmove.New(db, sqlmove.Engine{
-		// The move's own objects are qualified, or SQLite would find those of an attached file.
-		Tables: dialect.Tables{Schema: "main"}, Classify: Dialect{}.Classify,
-		Expand: func(text string) string {
-			return dialect.Expand(strings.ReplaceAll(text, "{schema}", "main"), s.tables, quote)
-		},
-		Read: s.read, Write: s.write, Alter: s.write,
+		SQL: base, Tables: dialect.Tables{Schema: "main"}, Alter: s.write,
 
 		Create: []string{`CREATE TABLE {object:move} (one INTEGER PRIMARY KEY, mover INTEGER NOT NULL, pass INTEGER NOT NULL, state BLOB) STRICT`},
 		Drop:   []string{`DROP TABLE {object:move}`},
@@ -29,8 +27,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		},
 		Untrigger: func(t sqlmove.Trigger) string { return "DROP TRIGGER IF EXISTS " + t.Qualified },
 
-		Now: now, Never: "unixepoch('2200-01-01') * 1000000",
-		Key: "key", Length: "octet_length", SeqIndex: true, Arg: sqlmove.TextAsString, Rows: 20,
+		Never: "unixepoch('2200-01-01') * 1000000", Length: "octet_length", Arg: sqlmove.TextAsString, Rows: 20,
 
 		LastSeq: func(ctx context.Context) (last int64, err error) {
 			err = db.QueryRowContext(ctx, s.sql.counter, s.bare("{ready}"), 0, 0).Scan(&last, new(int64), new(int64))

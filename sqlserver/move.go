@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"strconv"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -26,8 +25,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		return &r.Seq
 	}}
 	e := sqlmove.Engine{
-		Tables: s.tables, Expand: s.name, Classify: engine{}.Classify,
-		Read: read, Write: write, Alter: write,
+		SQL: s.SQL(), Tables: s.tables, Alter: write,
 
 		Create: []string{`CREATE TABLE {object:move} (one int NOT NULL PRIMARY KEY, mover bigint NOT NULL, pass int NOT NULL, state varbinary(max) NULL)`},
 		Drop:   []string{`DROP TABLE {object:move}`},
@@ -38,23 +36,8 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		},
 		Untrigger: func(t sqlmove.Trigger) string { return "DROP TRIGGER IF EXISTS " + t.Qualified },
 
-		Now: now, Never: "CAST('2200-01-01T00:00:00' AS datetime2(6))",
-		Mark: "@p", Key: "[key]", Length: "DATALENGTH", AnyLane: "t.lane IN (SELECT lane FROM {lane})",
-		Limit: func(query string, rows int) string {
-			return "SELECT TOP (" + strconv.Itoa(rows) + ")" + strings.TrimPrefix(query, "SELECT")
-		},
-		Select: func(c sqlmove.Column, name string) string {
-			if c.Kind == sqlmove.Time {
-				return micros1970(name)
-			}
-			return name
-		},
-		Value: func(c sqlmove.Column, mark string) string {
-			if c.Kind == sqlmove.Time {
-				return since(mark)
-			}
-			return mark
-		},
+		Never:  "CAST('2200-01-01T00:00:00' AS datetime2(6))",
+		Length: "DATALENGTH", AnyLane: "t.lane IN (SELECT lane FROM {lane})",
 		Extra: map[dialect.Table][]sqlmove.Column{dialect.InboxTable: inboxKey, dialect.ParkedTable: {twin}},
 		Order: map[dialect.Table][]sqlmove.Column{dialect.InboxTable: inboxKey},
 		Rows:  20,

@@ -8,7 +8,6 @@ package sqlkey
 
 import (
 	"slices"
-	"strconv"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
@@ -22,7 +21,7 @@ const Erased = "erased"
 const ErasedHex = "657261736564"
 
 // An engine writes statements for a store.
-type engine struct{ optional.Keys }
+type engine struct{ optional.SQL }
 
 // A statement is SQL with its arguments.
 type statement struct {
@@ -33,10 +32,7 @@ type statement struct {
 // and returns s with a further condition.
 func (e *engine) and(s statement, column, operator string, value int64) statement {
 	s.args = append(slices.Clip(s.args), value)
-	mark := "?"
-	if e.Mark != "" {
-		mark = e.Mark + strconv.Itoa(len(s.args))
-	}
+	mark := e.Placeholder(len(s.args))
 	if column == doneAt {
 		mark = e.Time(mark)
 	}

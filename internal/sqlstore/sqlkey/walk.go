@@ -34,11 +34,15 @@ type Search struct {
 
 // New returns a search for key, and reports whether the store supports one.
 func New(store dialect.Store, db dialect.DB, key string) (*Search, bool) {
-	keys, ok := dialect.As[optional.KeySearcher](store)
+	describer, ok := dialect.As[optional.Describer](store)
 	if !ok {
 		return nil, false
 	}
-	return &Search{Step: StepRows, e: engine{keys.Keys()}, store: store, db: db, key: key, hash: dialect.KeyHash(key)}, true
+	e := engine{describer.SQL()}
+	if e.Ordered != nil {
+		e.Read, e.Write = e.Ordered, e.Ordered
+	}
+	return &Search{Step: StepRows, e: e, store: store, db: db, key: key, hash: dialect.KeyHash(key)}, true
 }
 
 // Row is one row of a message.

@@ -7,23 +7,22 @@ package sqlmove
 import (
 	"context"
 	"database/sql"
-	"strconv"
+	"fmt"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Engine describes an engine that is bound to its tables. Its statements may use the
-// placeholders of [dialect.Expand], and {object:x} for the qualified name PREFIX_x.
+// Engine adds what only a move needs to an engine's description. Its statements may also use
+// {object:x} for the qualified name PREFIX_x.
 type Engine struct {
+	// SQL describes the engine. The move's fence must let its Write through.
+	optional.SQL
 	Tables dialect.Tables
-	// Expand fills in the names.
-	Expand   func(text string) string
-	Classify func(error) dialect.Class
-	// Read, Write and Alter each run a transaction. The move's fence must let Write's transaction through. Alter is for
-	// DDL and should not wait long for a table lock, because other sessions queue behind it.
-	Read, Write, Alter sqlstore.Reader
+	// Alter runs a transaction for DDL. It should not wait long for a table lock, because other sessions queue behind it.
+	Alter sqlstore.Reader
 
 	// Create creates {object:move}, and Drop drops it. The table has four columns: "one" is the primary key, "mover" is
 	// the token of the last claim, "pass" is 1 only inside Write, and "state" is the move's state.
@@ -34,25 +33,19 @@ type Engine struct {
 	Untrigger func(Trigger) string
 	Needless  func(error) bool
 
-	// Now is the SQL for the current time, and Never for a fixed time centuries ahead.
-	Now, Never string
-	// Mark begins a numbered placeholder. If it is empty, placeholders are question marks.
-	Mark string
-	// Key is the name of the column key, quoted if necessary.
-	Key string
-	// Limit limits a SELECT. The default appends LIMIT.
-	Limit func(query string, rows int) string
-	// SeqIndex reports whether an index orders the ready table by seq alone. If none does, AnyLane is
-	// a condition that makes the server search the primary key once for each t.lane.
-	SeqIndex bool
-	AnyLane  string
+	// Never is the SQL for a fixed time centuries ahead.
+	Never string
+	// AnyLane is a condition that makes the server search the ready table's primary key once for each t.lane.
+	// It is empty if an index orders that table by seq alone.
+	AnyLane string
 	// Length is the function that counts a value's bytes.
 	Length string
-	// Select converts a column to the type of its field. Value converts a placeholder to the
-	// column's type, and Arg prepares an argument for the driver. Each may be nil.
-	Select func(c Column, name string) string
-	Value  func(c Column, mark string) string
-	Arg    func(c Column, value any) any
+	// Value converts a placeholder to the column's type. The default converts only times.
+	Value func(c Column, mark string) string
+	// Arg, if set, prepares an argument for the driver.
+	Arg func(c Column, value any) any
+	// Payload is for a server that stores an empty payload as NULL. It selects NULL only if the row t has no payload.
+	Payload string
 	// NullHeaders is the value that a NULL in the headers column represents.
 	NullHeaders string
 	// Extra lists columns that only this engine has. Order replaces a table's unique order.
@@ -93,25 +86,31 @@ func (e *Engine) expand(text string) string {
 	return e.Expand(strings.ReplaceAll(text, "{object:", sqlstore.SchemaPlaceholder(e.Tables)+"{name:"))
 }
 
-func (e *Engine) limit(query string, rows int) string {
-	if e.Limit != nil {
-		return e.Limit(query, rows)
-	}
-	return query + " LIMIT " + strconv.Itoa(rows)
-}
+// limit returns a SELECT with a row limit. The argument rest is the text after the word SELECT.
+func (e *Engine) limit(rest string, rows int) string { return fmt.Sprintf(e.Limit, rest, rows) }
 
+// name returns a column's name, quoted if necessary.
 func (e *Engine) name(c Column) string {
 	if c.Name == "key" {
-		return e.Key
+		return strings.TrimPrefix(e.Key, "t.")
 	}
 	return c.Name
 }
 
-func (e *Engine) selected(c Column, name string) string {
-	if e.Select != nil {
-		name = e.Select(c, name)
-	}
-	if c.Kind == Presence {
+// selected converts a column of the table t to the type of its field.
+func (e *Engine) selected(c Column) string {
+	name := "t." + e.name(c)
+	switch {
+	case c.Kind == ID:
+		return e.ID
+	case c.Name == "state":
+		return e.State
+	case c.Kind == Time:
+		return e.Micros(name)
+	case c.Kind == Presence:
+		if c.Name == "payload" && e.Payload != "" {
+			name = e.Payload
+		}
 		return "CASE WHEN " + name + " IS NULL THEN 0 ELSE 1 END"
 	}
 	return name
@@ -138,12 +137,12 @@ func (e *Engine) bind(s *statement, c Column, value any) string {
 		value = e.Arg(c, value)
 	}
 	s.args = append(s.args, value)
-	mark := "?"
-	if e.Mark != "" {
-		mark = e.Mark + strconv.Itoa(len(s.args))
-	}
-	if e.Value != nil {
+	mark := e.Placeholder(len(s.args))
+	switch {
+	case e.Value != nil:
 		return e.Value(c, mark)
+	case c.Kind == Time:
+		return e.Time(mark)
 	}
 	return mark
 }

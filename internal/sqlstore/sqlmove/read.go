@@ -13,17 +13,17 @@ import (
 // Marks implements [dialect.Move].
 func (m *Move) Marks(ctx context.Context) (marks dialect.Marks, err error) {
 	highest := "SELECT MAX(seq) FROM {ready}"
-	if !m.e.SeqIndex {
+	if m.e.AnyLane != "" {
 		highest = m.e.overLanes("MAX", "ORDER BY t.seq DESC")
 	}
-	text := "SELECT " + m.e.selected(Column{Kind: Time}, m.e.Now) + ", (" + highest + "), (SELECT MAX(pos) FROM {parked}) FROM {meta}"
+	text := "SELECT " + m.e.Micros(m.e.Now) + ", (" + highest + "), (SELECT MAX(pos) FROM {parked}) FROM {meta}"
 	err = m.get(ctx, statement{text: text}, &marks.Now, orZero{&marks.Seq}, orZero{&marks.Pos})
 	return marks, err
 }
 
 // overLanes returns a query that picks one ready seq from each lane and aggregates them.
 func (e *Engine) overLanes(aggregate, which string) string {
-	return "SELECT " + aggregate + "(e.edge) FROM (SELECT (" + e.limit("SELECT t.seq FROM {ready} t WHERE t.lane = l.lane "+which, 1) + ") AS edge FROM {lane} l) e"
+	return "SELECT " + aggregate + "(e.edge) FROM (SELECT (" + e.limit("t.seq FROM {ready} t WHERE t.lane = l.lane "+which, 1) + ") AS edge FROM {lane} l) e"
 }
 
 // from returns the FROM and WHERE clauses for a span.
@@ -54,7 +54,7 @@ func (m *Move) Count(ctx context.Context, span dialect.Span) (n int64, err error
 func (m *Move) Read(ctx context.Context, span dialect.Span, after *dialect.Record, limit dialect.Limit) (records []dialect.Record, err error) {
 	err = m.e.Read(ctx, m.db, func(tx *sql.Tx) error {
 		ranges := m.e.ranges(span, after)
-		if span.Table == dialect.ReadyTable && !m.e.SeqIndex {
+		if span.Table == dialect.ReadyTable && m.e.AnyLane != "" {
 			ranges, err = m.e.window(ctx, tx, span, after, limit.Rows)
 			if err != nil {
 				return err
@@ -116,7 +116,7 @@ func (e *Engine) page(ctx context.Context, tx *sql.Tx, table dialect.Table, from
 	layout := layouts[table]
 	order := join(e.order(table), func(c Column) string { return "t." + e.name(c) })
 	query := func(what string, rows int) string {
-		return e.expand(e.limit("SELECT "+what+from.text+" ORDER BY "+order, rows))
+		return e.expand(e.limit(what+from.text+" ORDER BY "+order, rows))
 	}
 	rows := budget.Rows
 	if layout.messages {
@@ -129,7 +129,7 @@ func (e *Engine) page(ctx context.Context, tx *sql.Tx, table dialect.Table, from
 			budget.Spend(sizes[rows])
 		}
 	}
-	what := join(layout.columns, func(c Column) string { return e.selected(c, "t."+e.name(c)) })
+	what := join(layout.columns, e.selected)
 	into := make([]any, len(layout.columns))
 	records, err := sqlstore.Query(ctx, tx, func(r *record) []any {
 		for i, c := range layout.columns {

@@ -2,8 +2,8 @@
 package sqlrepair
 
 import (
+	"cmp"
 	"math/bits"
-	"strconv"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -12,17 +12,19 @@ import (
 
 // Tables works on the tables of one outbox. Each method runs one transaction.
 type Tables struct {
-	e  optional.Repairs
+	e  optional.SQL
 	db dialect.DB
 }
 
-// New returns the tables of a store, or nil if it is no [optional.Repairer].
+// New returns the tables of a store, or nil if it is no [optional.Describer].
 func New(store dialect.Store, db dialect.DB) *Tables {
-	repairer, ok := dialect.As[optional.Repairer](store)
+	describer, ok := dialect.As[optional.Describer](store)
 	if !ok {
 		return nil
 	}
-	return &Tables{repairer.Repairs(), db}
+	e := describer.SQL()
+	e.Limit = cmp.Or(e.PageLimit, e.Limit)
+	return &Tables{e, db}
 }
 
 // Denied reports whether err says that the user lacks a privilege.
@@ -30,7 +32,7 @@ func (t *Tables) Denied(err error) bool { return err != nil && t.e.Denied(err) }
 
 // binds collects a statement's arguments. Its methods return SQL, and must be called in the order of the statement's text.
 type binds struct {
-	e    *optional.Repairs
+	e    *optional.SQL
 	args []any
 }
 
@@ -38,10 +40,7 @@ func (t *Tables) binds() *binds { return &binds{e: &t.e} }
 
 func (b *binds) value(v any) string {
 	b.args = append(b.args, v)
-	if b.e.Mark == "" {
-		return "?"
-	}
-	return b.e.Mark + strconv.Itoa(len(b.args))
+	return b.e.Placeholder(len(b.args))
 }
 
 func (b *binds) time(micros int64) string { return b.e.Time(b.value(micros)) }

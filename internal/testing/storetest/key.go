@@ -31,9 +31,12 @@ var (
 
 func (watchedKeys) OverLimit(err error) bool { return errors.Is(err, errTooLong) }
 
-func (w watchedKeys) Keys() optional.Keys {
-	keys, _ := dialect.As[optional.KeySearcher](w.Store)
-	e := keys.Keys()
+func (w watchedKeys) SQL() optional.SQL {
+	describer, _ := dialect.As[optional.Describer](w.Store)
+	e := describer.SQL()
+	if e.Ordered != nil { // it would not tell reads from writes
+		e.Read, e.Write, e.Ordered = e.Ordered, e.Ordered, nil
+	}
 	watch := func(write bool, run func(context.Context, dialect.DB, func(*sql.Tx) error) error) func(context.Context, dialect.DB, func(*sql.Tx) error) error {
 		return func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
 			if err := w.before(write); err != nil {

@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"strconv"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -14,21 +15,28 @@ const (
 	notErased = `(headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> ` + erased + `)`
 )
 
-// Keys implements [optional.KeySearcher].
-func (s *store) Keys() optional.Keys {
-	return optional.Keys{
-		Expand: s.name, Classify: engine{}.Classify, Read: read, Write: s.write, LockLane: s.lockLane,
-		Mark: ":", ID: "t.id", Key: "t.key",
-		State:  "CASE t.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END",
-		Now:    now,
+// SQL implements [optional.Describer].
+func (s *store) SQL() optional.SQL {
+	return optional.SQL{
+		Read: read, Write: s.write, LockLane: s.lockLane, Promote: s.promote, Classify: engine{}.Classify, Denied: isDenied,
+
+		Expand: s.name, Mark: ":", Limit: "SELECT %s FETCH FIRST %d ROWS ONLY", Now: now,
 		Micros: func(time string) string { return "{micros " + time + " - " + epoch + "}" },
 		Time:   func(mark string) string { return strings.Replace(instant, "?", mark, 1) },
-		Limit:  "SELECT %s FETCH FIRST %d ROWS ONLY",
+
+		ID: "t.id", Key: "t.key", Content: content, BinaryReason: true,
+		State: "CASE t.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END",
+		Erase: `payload = NULL, payload_empty = 0, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
+		Held: func(insert func(columns, values string) error) error { return insert("state", strconv.Itoa(held)) },
+		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
+			w := s.filters().Of(table, f)
+			return filtered{}.with(w), w.After()
+		},
+
 		Before: map[dialect.Table]string{
 			dialect.ReadyTable:  "/*+ INDEX(t (lane seq)) */ ",
 			dialect.ParkedTable: "/*+ INDEX(t (pos)) */ ",
 			dialect.DoneTable:   "/*+ INDEX(t (done_at pos)) */ ",
 		},
-		Erase: `payload = NULL, payload_empty = 0, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
 	}
 }

@@ -1,0 +1,57 @@
+package mysql
+
+import (
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
+)
+
+const (
+	erased = `x'` + sqlkey.ErasedHex + `'`
+	// notErased is the condition that a row's content has not been erased.
+	notErased = `headers <> ` + erased
+)
+
+// SQL implements [optional.Describer].
+func (s *store) SQL() optional.SQL {
+	const primary = " FORCE INDEX (PRIMARY)"
+	return optional.SQL{
+		Read: read, Write: write, LockLane: s.lockLane, Promote: s.promote, Classify: engine{}.Classify, Denied: isDenied,
+
+		Expand: s.name, Limit: "SELECT %s LIMIT %d", Now: "UTC_TIMESTAMP(6)",
+		Micros: func(time string) string { return "TIMESTAMPDIFF(MICROSECOND, " + epoch + ", " + time + ")" },
+		Time:   func(mark string) string { return epoch + " + INTERVAL " + mark + " MICROSECOND" },
+
+		ID: "t.id", Key: "t.{key}", State: "t.state", BinaryReason: true,
+		Content: "lane, id, topic, {key}, key_hash, type, content_type, headers, created_at, revision, payload",
+		Erase:   `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
+		Held: func(insert func(columns, values string) error) error {
+			err := insert("state, scheduled", "'held', NULL")
+			if lacksColumn(err) { // before schema 5
+				return insert("state", "'held'")
+			}
+			return err
+		},
+		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
+			w := s.filters().Of(table, f)
+			return sqlstore.Filtered{}.With(w), w.After()
+		},
+
+		After: map[dialect.Table]string{dialect.ReadyTable: primary, dialect.ParkedTable: primary, dialect.DoneTable: primary},
+		Hint:  repairHint,
+	}
+}
+
+func repairHint(table dialect.Table, byID bool) string {
+	switch {
+	case byID && table == dialect.ReadyTable:
+		return " FORCE INDEX ({name:id})"
+	case byID:
+		return " FORCE INDEX ({name:" + string(table) + "_id})"
+	case table == dialect.ParkedTable:
+		return ""
+	default:
+		return " FORCE INDEX (PRIMARY)"
+	}
+}

@@ -1,0 +1,72 @@
+package postgres
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
+)
+
+const erased = `'` + sqlkey.Erased + `'`
+
+// SQL implements [optional.Describer].
+func (s *store) SQL() optional.SQL {
+	return optional.SQL{
+		Read: s.repairTx, Write: s.repairTx, Promote: s.promote, Classify: engine{}.Classify, Denied: isDenied,
+		LockLane: func(ctx context.Context, tx *sql.Tx, lane int) error { return run(ctx, tx, s.sql.lockLane, lane) },
+
+		Expand: func(text string) string { return toPrimary(statement(text, s.tables)) },
+		Mark:   "$", Limit: "SELECT %s LIMIT %d", Now: "statement_timestamp()",
+		Micros: func(time string) string { return "(extract(epoch FROM " + time + ") * 1000000)::bigint" },
+		Time: func(mark string) string {
+			return "timestamptz 'epoch' + " + mark + "::bigint * interval '1 microsecond'"
+		},
+		// Citus needs this form; see citus.go.
+		Source: func(columns, query string) string {
+			return "WITH source (" + columns + ") AS MATERIALIZED (" + query + ") SELECT " + columns + " FROM source" + keepErrorCodeSQL
+		},
+
+		ID: "uuid_send(t.id)", Key: "t.key", State: "t.state",
+		Content: "lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, payload",
+		Erase:   `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: `headers <> ` + erased,
+		Held: func(insert func(columns, values string) error) error { return insert("state", "'held'") },
+		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
+			w := s.filters().Of(table, f)
+			return sqlstore.Filtered{}.Numbered(w, "$", 0), portable(w.After())
+		},
+
+		Ordered: s.keyTx,
+		// With a known limit and old statistics, the planner would sort the rest of the table for each page.
+		PageLimit: "SELECT %s LIMIT (SELECT %d)",
+	}
+}
+
+// repairSettingsSQL makes a repair use indexes, whatever the table statistics say. It may sort, unlike a search by key.
+const repairSettingsSQL = `SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true),
+    set_config('idle_in_transaction_session_timeout', '30s', true)`
+
+func (s *store) repairTx(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
+	return s.withSettings(ctx, db, repairSettingsSQL, do)
+}
+
+// keySettingsSQL makes a search by key scan in primary key order, whatever the table statistics say.
+const keySettingsSQL = `SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
+    set_config('enable_sort', 'off', true), set_config('jit', 'off', true), set_config('idle_in_transaction_session_timeout', '30s', true)`
+
+func (s *store) keyTx(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
+	return s.withSettings(ctx, db, keySettingsSQL, do)
+}
+
+// withSettings runs do in a transaction, after a statement that changes its settings.
+func (s *store) withSettings(ctx context.Context, db dialect.DB, settings string, do func(*sql.Tx) error) error {
+	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		if err := s.set(ctx, tx, settings); err != nil {
+			return false, err
+		}
+		return true, hint(do(tx))
+	})
+	return err
+}

@@ -1,0 +1,60 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
+)
+
+const (
+	erased = `'` + sqlkey.Erased + `'`
+	// notErased is the condition that a row's content has not been erased.
+	notErased = `headers <> ` + erased
+)
+
+// SQL implements [optional.Describer].
+func (s *store) SQL() optional.SQL {
+	same := func(time string) string { return time }
+	return optional.SQL{
+		Read: s.read, Write: s.write, Classify: Dialect{}.Classify,
+		Denied: func(error) bool { return false },
+		LockLane: func(ctx context.Context, tx *sql.Tx, lane int) error {
+			return sqlstore.Exec(ctx, tx, s.sql.lockLane, lane)
+		},
+		Promote: func(ctx context.Context, tx *sql.Tx, lane int, hashes []int64) error {
+			set := make(keys)
+			for _, hash := range hashes {
+				set[hash] = struct{}{}
+			}
+			return s.promote(ctx, tx, lane, set)
+		},
+
+		Expand: s.name, Limit: "SELECT %s LIMIT %d", Now: now, Micros: same, Time: same,
+
+		ID: "t.id", Key: "t.key", State: "t.state", Content: content, Where: s.where,
+		Erase: `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
+		Held: func(insert func(columns, values string) error) error { return insert("state", "'held'") },
+
+		After: map[dialect.Table]string{
+			dialect.ReadyTable: " INDEXED BY {name:ready_lane}", dialect.ParkedTable: " NOT INDEXED", dialect.DoneTable: " INDEXED BY {name:done_at}",
+		},
+	}
+}
+
+// where implements [optional.SQL.Where].
+func (s *store) where(table dialect.Table, f dialect.Filter) (string, []any) {
+	var c condition
+	switch table {
+	case dialect.ReadyTable:
+		c, _ = s.waiting(f)
+	case dialect.ParkedTable:
+		c, _ = s.ofParked(f)
+	default:
+		c, _ = s.ofDone(f)
+	}
+	return c.text, c.args
+}

@@ -1,0 +1,44 @@
+package sqlserver
+
+import (
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
+)
+
+const (
+	erased = `0x` + sqlkey.ErasedHex
+	// notErased is the condition that a row's content has not been erased.
+	notErased = `headers <> ` + erased
+)
+
+// SQL implements [optional.Describer]. Without READ_COMMITTED_SNAPSHOT, a search by key waits for rows that others have
+// locked, because it must not skip any.
+func (s *store) SQL() optional.SQL {
+	const clustered = " WITH (INDEX (1))"
+	return optional.SQL{
+		Read: read, Write: write, LockLane: s.lockLane, Promote: s.promote, Classify: engine{}.Classify, Denied: isDenied,
+
+		Expand: s.name, Mark: "@p", As: "AS ", Limit: "SELECT TOP (%[2]d) %[1]s", Now: now, Micros: micros1970, Time: since,
+
+		ID: "t.id", Key: "t.[key]", State: "t.state", Content: content, BinaryReason: true,
+		Erase: `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
+		Held: func(insert func(columns, values string) error) error { return insert("state, twin", "'held', seq") },
+		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
+			w := s.filters().Of(table, f)
+			return sqlstore.Filtered{}.Numbered(w, "@p", 0), w.After()
+		},
+
+		After: map[dialect.Table]string{dialect.ReadyTable: clustered, dialect.ParkedTable: clustered, dialect.DoneTable: clustered},
+		Hint:  repairHint,
+	}
+}
+
+// repairHint keeps a list of ready messages from waiting for a producer's open transaction.
+func repairHint(table dialect.Table, _ bool) string {
+	if table == dialect.ReadyTable {
+		return " WITH (" + probePast + ")"
+	}
+	return ""
+}
