@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
@@ -76,7 +77,7 @@ func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) (
 			return 0, err
 		}
 		for i := range page {
-			control.Show(&page[i].State, &page[i].DueIn, &page[i].Reason)
+			frozen.DecodeParked(&page[i])
 		}
 		list, after = append(list, page...), page[len(page)-1].Pos
 		return len(page), nil
@@ -176,7 +177,7 @@ func (o *Outbox) Find(ctx context.Context, id uuid.UUID) ([]Standing, error) {
 	}
 	list, err := viewer.ViewMessage(ctx, o.db, id)
 	for i := range list {
-		control.ShowStanding(&list[i])
+		frozen.DecodeStanding(&list[i])
 	}
 	slices.SortStableFunc(list, func(a, b Standing) int { return cmp.Compare(a.Since, b.Since) })
 	return list, o.wrap("find", err)
@@ -255,7 +256,7 @@ func (o *Outbox) FindKey(ctx context.Context, key string, limit int) (list []Key
 	}
 	rows, total, err := search.Find(ctx, limit)
 	for i := range rows {
-		control.ShowStanding(&rows[i].Standing)
+		frozen.DecodeStanding(&rows[i].Standing)
 		list = append(list, KeyMessage{ID: rows[i].ID, Standing: rows[i].Standing, Erased: rows[i].Erased})
 	}
 	return list, total, o.wrap("find", err)

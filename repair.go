@@ -297,14 +297,15 @@ func (o *Outbox) planEdit(ctx context.Context, e Edit) (optional.Editor, *option
 func editedHeaders(m *Parked) (string, error) {
 	var headers map[string]string
 	err := json.Unmarshal([]byte(m.Headers), &headers)
+	row := frozen.Decode(frozen.Stored{State: m.State, Type: m.Type, Headers: headers})
 	switch {
 	case IsErased(m.Headers):
 		return "", invalidEdit("message", "was erased: discard it")
 	case err != nil:
 		return "", invalidEdit("message", "has headers that are not a JSON object of strings: discard it, and enqueue it again")
-	case m.Type == frozen.LostType && headers[frozen.ReasonHeader] != "":
+	case row.Loss:
 		return "", invalidEdit("message", "is the notice of a loss: discard it")
-	case m.Type == frozen.UndecodableType && !frozen.Redecodes(headers):
+	case row.Undecodable && !frozen.Redecodes(headers):
 		return "", invalidEdit("message", "cannot be decoded again: discard it, and have its producer send it again")
 	case headers == nil:
 		headers = make(map[string]string)

@@ -2,11 +2,9 @@ package control
 
 import (
 	"context"
-	"database/sql"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // ShelfDelay returns the delay that puts a retry on a shelf. The database adds its own time, so a shelf's rows are
@@ -41,13 +39,3 @@ func Shelves(ctx context.Context, c dialect.Controller, db dialect.DB, owner str
 	}
 	return all, nil
 }
-
-// Show turns a stored state into the one that users see: a retry may be shelved, and a discarded message expired.
-func Show(state *string, dueIn *sql.Null[time.Duration], reason *string) {
-	s := dialect.Standing{State: *state, DueIn: *dueIn, Reason: *reason}
-	frozen.DecodeStanding(&s)
-	*state, *dueIn, *reason = s.State, s.DueIn, s.Reason
-}
-
-// ShowStanding applies [Show] to s, and notes a recovery.
-func ShowStanding(s *dialect.Standing) { frozen.DecodeStanding(s) }

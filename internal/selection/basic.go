@@ -6,6 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
@@ -30,7 +31,7 @@ func (b basic) Ready(ctx context.Context, f dialect.Filter, lane int, after int6
 	f.All = true
 	refs, err := discarder.FindReady(ctx, b.db, f, lane, after, limit)
 	for _, ref := range refs {
-		rows = append(rows, Row{ID: ref.ID, Lane: lane, Seq: ref.Place, State: dialect.Ready})
+		rows = append(rows, Row{ID: ref.ID, Lane: lane, Seq: ref.Place, Decoded: frozen.Decoded{State: dialect.Ready}})
 	}
 	return rows, err
 }
@@ -44,10 +45,11 @@ func (b basic) Parked(ctx context.Context, f dialect.Filter, after int64, limit 
 		}
 		for i := range page {
 			p := &page[i]
+			due := p.DueIn.V.Microseconds() // the row's Now is 0
 			rows = append(rows, Row{
 				ID: p.ID, Lane: p.Lane, Replay: p.Replay, Seq: p.Seq, Pos: p.Pos, Revision: p.Revision, Key: p.Key,
-				State: p.State, Reason: p.Reason, Erased: p.Headers == sqlkey.Erased,
-				Created: p.CreatedAt.UnixMicro(), At: p.ParkedAt.UnixMicro(), Due: p.DueIn.V.Microseconds(), // Now is 0
+				Decoded: frozen.Decode(frozen.Stored{State: p.State, Reason: p.Reason, Type: p.Type, Due: due, DueIn: p.DueIn.V}),
+				Created: p.CreatedAt.UnixMicro(), At: p.ParkedAt.UnixMicro(), Erased: p.Headers == sqlkey.Erased,
 			})
 			after = p.Pos
 		}

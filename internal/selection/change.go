@@ -54,8 +54,7 @@ func (e entry) is(r *Row) bool {
 
 // unchanged reports whether r is the selected message in the same state, and has not died again.
 func (e entry) unchanged(r *Row) bool {
-	state, _ := shown(r)
-	return e.is(r) && state == states[e.State] && (state != dialect.Dead || r.At == e.At)
+	return e.is(r) && r.State == states[e.State] && (r.State != dialect.Dead || r.At == e.At)
 }
 
 // discardable reports whether r is the selected message, unless someone has requeued it since it was dead.
@@ -150,8 +149,7 @@ func (s *Source) changeParked(ctx context.Context, step []entry, match func(entr
 	for _, part := range split(rows, func(a, b Row) bool { return twin(a) || twin(b) }) {
 		f := dialect.Filter{IDs: idsOf(part)}
 		if twin(part[0]) {
-			state, _ := shown(&part[0])
-			f.States, f.Pos = []string{state}, part[0].Pos
+			f.States, f.Pos = []string{part[0].State}, part[0].Pos
 		} else if !slices.ContainsFunc(part, func(r Row) bool { return r.State != dialect.Dead }) {
 			f.States = []string{dialect.Dead} // checked again under the lane row's lock
 		}

@@ -18,7 +18,7 @@ import (
 // copyIDs returns the ids that a copy of a done row may have. A replay with new ids uses the first. A discarded
 // message has one copy ever, and a published one has one for each replay, however often that is resumed.
 func (q *Request) copyIDs(r *Row) (ids [][16]byte) {
-	if r.State == dialect.Discarded {
+	if r.Dropped() {
 		ids = append(ids, uuid.NewSHA1(r.ID, fmt.Appendf(nil, "recovered %d %d", r.Created, r.Replay)))
 	}
 	if q.NewIDs {

@@ -139,11 +139,11 @@ func (q *Request) supersedes(other, r Row) bool {
 		return true // the first row has the message's true place in its key
 	case q.NewIDs && r.State == dialect.Published:
 		return false // consumers drop a plain replay, so it does not stand in for a copy
-	case other.State != dialect.Published && other.State != dialect.Discarded:
+	case other.State != dialect.Published && !other.Dropped():
 		return true
 	case compareDone(other, r) <= 0:
 		return false
-	case r.State == dialect.Discarded:
+	case r.Dropped():
 		return true
 	default: // a past range of published messages can be replayed many times
 		return other.At < q.Cursor.Until || other.At >= q.Cursor.Begun

@@ -1,12 +1,10 @@
 package selection
 
 import (
-	"database/sql"
 	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
 )
 
 // A Filter adds conditions that are checked here, so that no engine's collation or clock arithmetic has a say.
@@ -45,17 +43,8 @@ func (f *Filter) accepts(r *Row, begun int64) bool {
 	case r.Created < f.EnqueuedSince.UnixMicro():
 		return false
 	}
-	_, reason := shown(r)
 	if f.ExactError {
-		return reason == f.Error
+		return r.Reason == f.Error
 	}
-	return strings.Contains(reason, f.Error)
-}
-
-// shown returns a row's state and reason as an operator sees them.
-func shown(r *Row) (state, reason string) {
-	state, reason = r.State, r.Reason
-	dueIn := sql.Null[time.Duration]{V: time.UnixMicro(r.Due).Sub(time.UnixMicro(r.Now)), Valid: true}
-	control.Show(&state, &dueIn, &reason)
-	return state, reason
+	return strings.Contains(r.Reason, f.Error)
 }

@@ -80,11 +80,10 @@ func collect(limit int, fill func(*Set) error) (*Set, error) {
 
 // add adds a row. A message that is added twice with the same rank counts once.
 func (s *Set) add(r *Row, at rank) {
-	state, _ := shown(r)
-	e := entry{Rank: at, ID: r.ID, Seq: r.Seq, Created: r.Created, At: r.At, State: int8(slices.Index(states, state))} //nolint:gosec // there are few states
-	if state == dialect.Discarded && r.Seq == 0 {
+	e := entry{Rank: at, ID: r.ID, Seq: r.Seq, Created: r.Created, At: r.At, State: int8(slices.Index(states, r.State))} //nolint:gosec // there are few states
+	if r.State == dialect.Discarded && r.Seq == 0 {
 		e.Delayed = r.Due > r.Now
-		e.Undated = r.Due == 0 && r.Reason == ""
+		e.Undated = r.Due == 0 && r.Unmarked == ""
 	}
 	e.Paused = slices.ContainsFunc(s.pauses, func(p control.Scope) bool { return p.Covers(r.Topic, r.Type, "") })
 	s.entries.Add(e)

@@ -13,8 +13,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// A Row is a message's row without its content. Times are Unix microseconds by the database's clock. NULL is 0.
+// A Row is a message's decoded row without its content. Times are Unix microseconds by the database's clock. NULL is 0.
 type Row struct {
+	frozen.Decoded
 	ID           [16]byte
 	Lane, Replay int
 	Seq, Pos     int64
@@ -22,11 +23,9 @@ type Row struct {
 	Topic, Type  string
 	Key          sql.Null[string]
 	KeyHash      int64
-	// State is never Shelved or Expired, which are not stored.
-	State, Reason     string
-	Erased, Recovered bool
+	Erased       bool
 	// At is when the row entered its table, or last failed. Now is when it was read.
-	Created, At, Due, Now int64
+	Created, At, Now int64
 }
 
 // ByID returns all rows of a table that match f, in any order. The filter must have ids.
@@ -145,10 +144,11 @@ func (t *Tables) columns(table dialect.Table) []string {
 }
 
 func scan(rows *sql.Rows, columns int) (Row, error) {
-	r := Row{State: dialect.Ready}
+	var r Row
+	state := dialect.Ready
 	var id, topic, kind, key, reason []byte
 	var seq, revision, hash, due sql.NullInt64
-	into := []any{&id, &r.Lane, &r.Replay, &seq, &revision, &topic, &kind, &key, &hash, &r.Created, &r.At, &r.Now, &r.Pos, &reason, &r.State, &due, &r.Erased}
+	into := []any{&id, &r.Lane, &r.Replay, &seq, &revision, &topic, &kind, &key, &hash, &r.Created, &r.At, &r.Now, &r.Pos, &reason, &state, &due, &r.Erased}
 	if err := rows.Scan(into[:columns]...); err != nil {
 		return r, err
 	}
@@ -156,7 +156,7 @@ func scan(rows *sql.Rows, columns int) (Row, error) {
 	r.Seq, r.Revision = seq.Int64, revision.Int64
 	r.Topic, r.Type = string(topic), string(kind)
 	r.Key, r.KeyHash = sql.Null[string]{V: string(key), Valid: hash.Valid}, hash.Int64
-	d := frozen.Decode(frozen.Stored{State: r.State, Reason: string(reason), Due: due.Int64})
-	r.Reason, r.Due, r.Recovered = d.Unmarked, d.Due, d.Recovered
+	dueIn := time.UnixMicro(due.Int64).Sub(time.UnixMicro(r.Now))
+	r.Decoded = frozen.Decode(frozen.Stored{State: state, Reason: string(reason), Type: r.Type, Due: due.Int64, DueIn: dueIn})
 	return r, nil
 }
