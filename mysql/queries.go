@@ -190,13 +190,13 @@ SET l.owner = '', l.epoch = LAST_INSERT_ID(l.epoch * 2 + @@autocommit) DIV 2, l.
 // seq in list order.
 
 const insertSQL = `
-INSERT INTO {ready} (lane, id, topic, {key}, key_hash, type, content_type, payload, headers, revision, replay)
+INSERT INTO {ready} (` + enqueued + `)
 VALUES `
 
 const insertRow = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 
 const scheduleSQL = `
-INSERT INTO {parked} (lane, id, topic, {key}, key_hash, type, content_type, payload, headers, revision, replay, available_at)
+INSERT INTO {parked} (` + enqueued + `, available_at)
 VALUES `
 
 const scheduleRow = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND)`
@@ -301,10 +301,10 @@ const lockScheduledSQL = `
 ORDER BY p.available_at, p.pos
 LIMIT ?`
 
-const surfaceSQL = `
+var surfaceSQL = `
 -- Assigns seqs in list order.
-INSERT INTO {ready} (lane, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay)
-SELECT p.lane, p.id, p.topic, p.{key}, p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay
+INSERT INTO {ready} (lane, ` + content + `)
+SELECT p.lane, ` + contentOf(`p`) + `
 FROM ` + posList + `
 STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos
 ORDER BY n.nth`
@@ -488,7 +488,7 @@ WHERE TRUE{filter}`
 const roundRefs = `JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, lane INT PATH '$[0]', seq BIGINT PATH '$[1]')) AS n
 STRAIGHT_JOIN {ready} AS r FORCE INDEX (PRIMARY) ON r.lane = n.lane AND r.seq = n.seq AND r.id = ` + nthID
 
-const archiveRoundSQL = archiveReady + `
+var archiveRoundSQL = archiveReady + `
 FROM ` + roundRefs + `
 ORDER BY n.nth`
 
@@ -506,38 +506,38 @@ FROM ` + parkedRefs + `
 WHERE p.lane = ? AND p.key_hash IS NOT NULL`
 
 // archiveReady begins each statement that archives ready rows.
-const archiveReady = `
-INSERT INTO {done} (lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
-SELECT r.lane, r.seq, r.id, r.topic, r.{key}, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 1, 'published'`
+var archiveReady = `
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome)
+SELECT r.lane, r.seq, ` + contentOf(`r`) + `, 1, 'published'`
 
-const archiveReadySQL = archiveReady + `
+var archiveReadySQL = archiveReady + `
 FROM ` + readyRefs + `
 ORDER BY n.nth`
 
 // archiveOneSQL and deleteOneSQL find one row by its full primary key, in half the time of
 // a one-element list.
-const archiveOneSQL = archiveReady + `
+var archiveOneSQL = archiveReady + `
 FROM {ready} AS r
 WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
 
-const archiveParkedSQL = `
-INSERT INTO {done} (lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT p.lane, p.seq, p.id, p.topic, p.{key}, p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay,
+var archiveParkedSQL = `
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+SELECT p.lane, p.seq, ` + contentOf(`p`) + `,
     p.attempts + 1, 'published', p.reason
 FROM ` + parkedRefs + `
 WHERE p.lane = ?
 ORDER BY n.nth`
 
-const expireReadySQL = `
-INSERT INTO {done} (lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT r.lane, r.seq, r.id, r.topic, r.{key}, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay,
+var expireReadySQL = `
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+SELECT r.lane, r.seq, ` + contentOf(`r`) + `,
     0, 'discarded', '` + dialect.ExpiredReason + `'
 FROM ` + readyRefs + `
 ORDER BY n.nth`
 
-const expireParkedSQL = `
-INSERT INTO {done} (lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT p.lane, p.seq, p.id, p.topic, p.{key}, p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay,
+var expireParkedSQL = `
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+SELECT p.lane, p.seq, ` + contentOf(`p`) + `,
     p.attempts, 'discarded', '` + dialect.ExpiredReason + `'
 FROM ` + parkedRefs + `
 WHERE p.lane = ?
@@ -545,10 +545,10 @@ ORDER BY n.nth`
 
 // failSQL and holdSQL set the column scheduled explicitly. If parked has a BEFORE INSERT trigger, MySQL computes the
 // default before it has the row's values, and would mark every row as scheduled.
-const failSQL = `
-INSERT INTO {parked} (scheduled, lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay,
+var failSQL = `
+INSERT INTO {parked} (scheduled, lane, seq, ` + content + `,
     attempts, reason, blocking, state, available_at)
-SELECT NULL, r.lane, r.seq, r.id, r.topic, r.{key}, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay,
+SELECT NULL, r.lane, r.seq, ` + contentOf(`r`) + `,
     f.attempts, UNHEX(f.reason), f.blocking = 1 AND r.key_hash IS NOT NULL,
     CASE WHEN f.dead = 1 THEN 'dead' ELSE 'retry' END,
     CASE WHEN f.dead = 0 THEN UTC_TIMESTAMP(6) + INTERVAL f.delay MICROSECOND END
@@ -564,9 +564,9 @@ SET p.attempts = f.attempts, p.reason = UNHEX(f.reason), p.blocking = (f.blockin
     p.available_at = CASE WHEN f.dead = 0 THEN UTC_TIMESTAMP(6) + INTERVAL f.delay MICROSECOND END
 WHERE p.lane = ?`
 
-const holdSQL = `
-INSERT INTO {parked} (scheduled, lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
-SELECT NULL, r.lane, r.seq, r.id, r.topic, r.{key}, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 'held'
+var holdSQL = `
+INSERT INTO {parked} (scheduled, lane, seq, ` + content + `, state)
+SELECT NULL, r.lane, r.seq, ` + contentOf(`r`) + `, 'held'
 FROM ` + readyRefs + `
 ORDER BY r.seq`
 
@@ -593,7 +593,7 @@ const lockRangeSQL = `
 SELECT r.seq, r.id` + readyRange + `
 FOR UPDATE NOWAIT`
 
-const archiveRangeSQL = archiveReady + readyRange
+var archiveRangeSQL = archiveReady + readyRange
 
 const deleteRangeSQL = `
 -- Leaves the last row, because the server locks the one that ends a range. If its statistics
@@ -679,12 +679,12 @@ SELECT
 // see [sqlstore.Filtered].
 
 // parkedColumns selects a parked row.
-const parkedColumns = `COALESCE(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.{key}, p.key_hash, p.type, p.content_type,
+var parkedColumns = `COALESCE(p.seq, 0), p.pos, p.attempts, p.lane, p.id, ` + envelopeOf(`p`) + `,
     p.payload, p.headers,
     TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, p.created_at), COALESCE(p.revision, 0), p.replay,
     TIMESTAMPDIFF(MICROSECOND, p.created_at, UTC_TIMESTAMP(6)), 0`
 
-const parkedSQL = `
+var parkedSQL = `
 -- Uses the primary key, or an index that suits the filter.
 SELECT ` + parkedColumns + `,
     p.state, p.blocking, COALESCE(p.reason, ''),
@@ -767,10 +767,10 @@ UPDATE ` + posList + `
 STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos
 SET p.state = 'held', p.blocking = 0, p.available_at = NULL, p.attempts = 0`
 
-const discardSQL = `
+var discardSQL = `
 -- Runs under the lane row's lock.
-INSERT INTO {done} (lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT p.lane, p.seq, p.id, p.topic, p.{key}, p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay,
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+SELECT p.lane, p.seq, ` + contentOf(`p`) + `,
     p.attempts, 'discarded',
     CASE WHEN p.state = 'scheduled' THEN CONCAT('` + frozen.DueMark + `', TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, p.available_at)) ELSE p.reason END
 FROM ` + posList + `
@@ -785,10 +785,10 @@ WHERE r.lane = ? AND r.seq > ?{filter}
 ORDER BY r.seq
 LIMIT ?`
 
-const discardReadySQL = `
+var discardReadySQL = `
 -- Runs under the lane row's lock.
-INSERT INTO {done} (lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
-SELECT r.lane, r.seq, r.id, r.topic, r.{key}, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 0, 'discarded'
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome)
+SELECT r.lane, r.seq, ` + contentOf(`r`) + `, 0, 'discarded'
 FROM ` + readyRefs + `
 ORDER BY n.nth`
 
@@ -817,11 +817,11 @@ LIMIT ?`
 const doneList = `JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, done_at BIGINT PATH '$[0]', pos BIGINT PATH '$[1]')) AS n
 STRAIGHT_JOIN {done} AS d FORCE INDEX (PRIMARY) ON d.done_at = ` + epoch + ` + INTERVAL n.done_at MICROSECOND AND d.pos = n.pos`
 
-const replaySQL = `
+var replaySQL = `
 -- Inserts like a producer and locks no lane. The replay count exceeds that of every done
 -- row with this id, so each replay is distinct.
-INSERT INTO {ready} (lane, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay)
-SELECT d.lane, d.id, d.topic, d.{key}, d.key_hash, d.type, d.content_type, d.payload, d.headers, d.created_at, d.revision,
+INSERT INTO {ready} (lane, ` + content + `)
+SELECT d.lane, d.id, ` + envelopeOf(`d`) + `, d.payload, d.headers, d.created_at, d.revision,
     1 + (SELECT MAX(o.replay) FROM {done} AS o FORCE INDEX ({name:done_id}) WHERE o.id = d.id)
 FROM ` + doneList + `
 ORDER BY n.nth`

@@ -23,9 +23,8 @@ func (s *store) SQL() optional.SQL {
 		Micros: func(time string) string { return "TIMESTAMPDIFF(MICROSECOND, " + epoch + ", " + time + ")" },
 		Time:   func(mark string) string { return epoch + " + INTERVAL " + mark + " MICROSECOND" },
 
-		ID: "t.id", Key: "t.{key}", State: "t.state", BinaryReason: true,
-		Content: "lane, id, topic, {key}, key_hash, type, content_type, headers, created_at, revision, payload",
-		Erase:   `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
+		ID: "t.id", Key: "t.{key}", State: "t.state", BinaryReason: true, Content: "lane, " + content,
+		Erase: `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
 		Held: func(insert func(columns, values string) error) error {
 			err := insert("state, scheduled", "'held', NULL")
 			if lacksColumn(err) { // before schema 5

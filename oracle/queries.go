@@ -167,11 +167,11 @@ UPDATE {lane} SET owner = NULL, lease_until = ` + epoch + ` WHERE lane = ?`
 // insertSQL and scheduleSQL run once per message. Rows get their seq in array order.
 
 const insertSQL = `
-INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, revision, replay, payload_empty, headers, payload)
+INSERT INTO {ready} (` + enqueued + `, headers, payload)
 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 
 const scheduleSQL = `
-INSERT INTO {parked} (lane, id, topic, key, key_hash, type, content_type, revision, replay, payload_empty, available_at, headers, payload)
+INSERT INTO {parked} (` + enqueued + `, available_at, headers, payload)
 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ` + later + `, ?, ?)`
 
 // cancelSQL waits for a Surface that has locked the row, and then finds it gone.
@@ -197,17 +197,10 @@ SELECT /*+ INDEX(p (pos)) */ p.pos FROM {parked} p
 WHERE p.pos IN ({list})
 FOR UPDATE SKIP LOCKED`
 
-// The content columns have the same order in every statement that copies a row.
-const (
-	content       = `lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload`
-	readyContent  = `r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload`
-	parkedContent = `p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.created_at, p.revision, p.replay, p.payload_empty, p.headers, p.payload`
-)
-
 // surfaceSQL finds its row by parked's primary key.
-const surfaceSQL = `
+var surfaceSQL = `
 INSERT INTO {ready} (` + content + `)
-SELECT /*+ INDEX(p (pos)) */ ` + parkedContent + `
+SELECT /*+ INDEX(p (pos)) */ ` + contentOf(`p`) + `
 FROM {parked} p
 WHERE p.pos = ?`
 
@@ -248,13 +241,13 @@ WHERE ROWNUM <= ?`
 
 // readyColumns and parkedColumns select a row; see rowColumns and parkedOf. A LOB comes
 // last.
-const (
-	readyColumns = `r.seq, 0, 0, r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type,
+var (
+	readyColumns = `r.seq, 0, 0, r.lane, r.id, ` + envelopeOf(`r`) + `,
     {micros r.created_at - ` + epoch + `},
     NVL(r.revision, 0), r.replay,
     {micros ` + now + ` - r.ready_at},
     r.headers`
-	parkedColumns = `NVL(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type,
+	parkedColumns = `NVL(p.seq, 0), p.pos, p.attempts, p.lane, p.id, ` + envelopeOf(`p`) + `,
     {micros p.created_at - ` + epoch + `},
     NVL(p.revision, 0), p.replay,
     {micros ` + now + ` - p.created_at},
@@ -267,7 +260,7 @@ const (
 
 // readySQL reads a range of ready's primary key and one entry of parked_blocked per row. It also reads the payloads of
 // blocked rows. Omitting them is not worth a second statement or a LOB in a CASE.
-const readySQL = `
+var readySQL = `
 SELECT /*+ INDEX(r (lane seq)) */ ` + readyColumns + `,
     CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(p (blocking lane key_hash)) */ 1 FROM {parked} p
       WHERE p.blocking = 1 AND p.lane = r.lane AND p.key_hash = r.key_hash) THEN 1 ELSE 0 END,
@@ -314,7 +307,7 @@ SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
 WHERE ROWNUM <= ?`
 
 // readParkedSQL finds its rows by parked's primary key.
-const readParkedSQL = `
+var readParkedSQL = `
 SELECT /*+ INDEX(p (pos)) */ ` + parkedColumns + `
 FROM {parked} p
 WHERE p.pos IN ({list})`
@@ -334,33 +327,33 @@ const keysOfParkedSQL = `
 SELECT /*+ INDEX(p (pos)) */ p.pos, p.id, p.key_hash FROM {parked} p
 WHERE p.lane = ? AND p.pos IN ({list})`
 
-const archiveReadySQL = `
+var archiveReadySQL = `
 INSERT INTO {done} (seq, attempts, outcome, ` + content + `)
-SELECT /*+ INDEX(r (lane seq)) */ r.seq, 1, 'published', ` + readyContent + `
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, 1, 'published', ` + contentOf(`r`) + `
 FROM {ready} r
 WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
 
-const archiveParkedSQL = `
+var archiveParkedSQL = `
 INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
-SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts + 1, 'published', p.reason, ` + parkedContent + `
+SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts + 1, 'published', p.reason, ` + contentOf(`p`) + `
 FROM {parked} p
 WHERE p.lane = ? AND p.pos = ? AND p.id = ?`
 
-const expireReadySQL = `
+var expireReadySQL = `
 INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
-SELECT /*+ INDEX(r (lane seq)) */ r.seq, 0, 'discarded', ?, ` + readyContent + `
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, 0, 'discarded', ?, ` + contentOf(`r`) + `
 FROM {ready} r
 WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
 
-const expireParkedSQL = `
+var expireParkedSQL = `
 INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
-SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts, 'discarded', ?, ` + parkedContent + `
+SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts, 'discarded', ?, ` + contentOf(`p`) + `
 FROM {parked} p
 WHERE p.lane = ? AND p.pos = ? AND p.id = ?`
 
-const failSQL = `
+var failSQL = `
 INSERT INTO {parked} (attempts, reason, state, available_at, blocking, seq, ` + content + `)
-SELECT /*+ INDEX(r (lane seq)) */ ?, ?, ?, ` + muchLater + `, CASE WHEN r.key_hash IS NULL THEN 0 ELSE ? END, r.seq, ` + readyContent + `
+SELECT /*+ INDEX(r (lane seq)) */ ?, ?, ?, ` + muchLater + `, CASE WHEN r.key_hash IS NULL THEN 0 ELSE ? END, r.seq, ` + contentOf(`r`) + `
 FROM {ready} r
 WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
 
@@ -369,9 +362,9 @@ UPDATE /*+ INDEX(p (pos)) */ {parked} p
 SET attempts = ?, reason = ?, state = ?, parked_at = ` + now + `, available_at = ` + muchLater + `, blocking = CASE WHEN key_hash IS NULL THEN 0 ELSE ? END
 WHERE lane = ? AND pos = ? AND id = ?`
 
-const holdSQL = `
+var holdSQL = `
 INSERT INTO {parked} (state, seq, ` + content + `)
-SELECT /*+ INDEX(r (lane seq)) */ 3, r.seq, ` + readyContent + `
+SELECT /*+ INDEX(r (lane seq)) */ 3, r.seq, ` + contentOf(`r`) + `
 FROM {ready} r
 WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
 
@@ -444,7 +437,7 @@ FROM DUAL`
 
 // parkedSQL scans parked's primary key or the filter's index. It then fetches the rows by
 // primary key, so no LOB passes through the inner queries.
-const parkedSQL = `
+var parkedSQL = `
 SELECT ` + parkedColumns + `
 FROM (
   SELECT c.pos FROM (
@@ -527,11 +520,11 @@ const requeueKeyedSQL = `
 UPDATE {parked} SET state = 3, blocking = 0, available_at = NULL, attempts = 0 WHERE pos = ?`
 
 // discardSQL runs under the lane row's lock, by parked's primary key.
-const discardSQL = `
+var discardSQL = `
 INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
 SELECT p.seq, p.attempts, 'discarded',
   CASE WHEN p.state = 1 THEN UTL_RAW.CAST_TO_RAW('` + frozen.DueMark + `' || {micros p.available_at - ` + epoch + `}) ELSE p.reason END,
-  ` + parkedContent + `
+  ` + contentOf(`p`) + `
 FROM {parked} p
 WHERE p.pos = ?`
 
@@ -545,9 +538,9 @@ SELECT c.seq, c.id FROM (
 WHERE ROWNUM <= ?`
 
 // discardReadySQL runs under the lane row's lock, by ready's primary key.
-const discardReadySQL = `
+var discardReadySQL = `
 INSERT INTO {done} (seq, attempts, outcome, ` + content + `)
-SELECT r.seq, 0, 'discarded', ` + readyContent + `
+SELECT r.seq, 0, 'discarded', ` + contentOf(`r`) + `
 FROM {ready} r
 WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
 
@@ -573,9 +566,9 @@ WHERE ROWNUM <= ?`
 
 // replaySQL finds its row by done_pos. It inserts as a producer does, and locks no lane. The new replay count exceeds
 // that of all done rows with the id (found by done_id), so that a second replay differs from the first.
-const replaySQL = `
-INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
-SELECT d.lane, d.id, d.topic, d.key, d.key_hash, d.type, d.content_type, d.created_at, d.revision,
+var replaySQL = `
+INSERT INTO {ready} (` + content + `)
+SELECT d.lane, d.id, ` + envelopeOf(`d`) + `, d.created_at, d.revision,
     1 + (SELECT MAX(o.replay) FROM {done} o WHERE o.id = d.id),
     d.payload_empty, d.headers, d.payload
 FROM {done} d
@@ -640,7 +633,7 @@ WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)` + waitForLo
 // reviseSQL is insertSQL for use after raiseRevisionSQL. The revision is the key's last one
 // minus an offset.
 const reviseSQL = `
-INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, revision, replay, payload_empty, headers, payload)
+INSERT INTO {ready} (` + enqueued + `, headers, payload)
 VALUES (?, ?, ?, ?, ?, ?, ?,
     (SELECT /*+ INDEX(k (key_hash key)) */ k.revision FROM {revision} k WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)) - ?,
     ?, ?, ?, ?)`

@@ -89,8 +89,8 @@ ORDER BY p.available_at, p.pos LIMIT $2::bigint
 FOR UPDATE SKIP LOCKED`
 
 const citusCopyDueSQL = `
-INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
-SELECT lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
+INSERT INTO {ready} (lane, ` + content + `)
+SELECT lane, ` + content + `
 FROM {parked} WHERE pos = ANY ($1::bigint[]) ORDER BY available_at, pos
 ON CONFLICT (id) DO NOTHING
 RETURNING id`
@@ -100,9 +100,9 @@ const citusDeleteDueSQL = `
 WITH due AS (
     DELETE FROM {parked} WHERE pos = ANY ($1::bigint[]) RETURNING *
 )
-INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, reason)
+INSERT INTO {parked} (lane, seq, ` + content + `, state, reason)
 SELECT lane, nextval(pg_get_serial_sequence($3::text, 'seq')::regclass),
-    id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'dead', $4::text
+    ` + content + `, 'dead', $4::text
 FROM due WHERE (id = ANY ($2::text[]::uuid[])) IS NOT TRUE ORDER BY available_at, pos`
 
 // surfaceOnCitus does the work of surfaceSQL.
@@ -125,7 +125,7 @@ func (s *store) surfaceOnCitus(ctx context.Context, tx *sql.Tx, v *variant, leas
 
 // citusReplaySQL is replaySQL without the cursor, which replayableSQL reads first. The batch may then end
 // later than the cursor, but never earlier. The next batch skips what is already replayed.
-const citusReplaySQL = replayBatchSQL + insertReplaySQL
+var citusReplaySQL = replayBatchSQL + insertReplaySQL
 
 // replayOnCitus copies one batch of a replay.
 func (s *store) replayOnCitus(ctx context.Context, db dialect.DB, v *variant, f *sqlstore.Where, from dialect.Cursor, limit int) (replayed, error) {
@@ -144,6 +144,6 @@ WITH moved AS (
     DELETE FROM {ready}` + sinceResetSQL + `
     RETURNING *
 )
-INSERT INTO {ready} (seq, ready_at, lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
+INSERT INTO {ready} (seq, ready_at, lane, ` + content + `)
 OVERRIDING SYSTEM VALUE
-SELECT seq + $2::bigint, ready_at, lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay FROM moved`
+SELECT seq + $2::bigint, ready_at, lane, ` + content + ` FROM moved`

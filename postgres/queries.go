@@ -118,25 +118,25 @@ const asynchronousSQL = `
 
 const insertSQL = `
 -- One ready message. See citus.go for why it has no VALUES.
-INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
+INSERT INTO {ready} (` + enqueued + `)
 SELECT $1::int, $2::text::uuid, $3::text, $4::text, $5::bigint, $6::text, $7::text, $8::bytea, $9::text, $10::bigint, $11::int` + keepErrorCodeSQL
 
-const insertManySQL = `
+var insertManySQL = `
 -- Many ready messages. The identity takes its numbers after the sort, so seq
 -- follows the order of the arrays.
-INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
-SELECT m.lane, m.id::uuid, m.topic, m.key, m.key_hash, m.type, m.content_type, m.payload, m.headers, m.revision, m.replay
+INSERT INTO {ready} (` + enqueued + `)
+SELECT m.lane, m.id::uuid, ` + envelopeOf(`m`) + `, m.payload, m.headers, m.revision, m.replay
 FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::bigint[], $11::int[])
-    WITH ORDINALITY AS m(lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay, place)
+    WITH ORDINALITY AS m(` + enqueued + `, place)
 ORDER BY m.place` + keepErrorCodeSQL
 
-const scheduleSQL = `
+var scheduleSQL = `
 -- Delayed messages; $12 holds the delays.
-INSERT INTO {parked} (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay, state, available_at)
-SELECT m.lane, m.id::uuid, m.topic, m.key, m.key_hash, m.type, m.content_type, m.payload, m.headers, m.revision, m.replay,
+INSERT INTO {parked} (` + enqueued + `, state, available_at)
+SELECT m.lane, m.id::uuid, ` + envelopeOf(`m`) + `, m.payload, m.headers, m.revision, m.replay,
     'scheduled', clock_timestamp() + m.delay * interval '1 microsecond'
 FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::bigint[], $11::int[], $12::bigint[])
-    WITH ORDINALITY AS m(lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay, delay, place)
+    WITH ORDINALITY AS m(` + enqueued + `, delay, place)
 ORDER BY m.place` + keepErrorCodeSQL
 
 const cancelSQL = `
@@ -146,15 +146,15 @@ DELETE FROM {parked} WHERE id = $1::text::uuid AND (state = 'scheduled') IS TRUE
 
 // insertRevised inserts the messages once their keys' rows, k, are updated. Each revision
 // is the key's last one minus the number of later messages with that key.
-const insertRevised = `
-INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
-SELECT m.lane, m.id::uuid, m.topic, m.key, m.key_hash, m.type, m.content_type, m.payload, m.headers, k.revision - m.behind, m.replay
+var insertRevised = `
+INSERT INTO {ready} (` + enqueued + `)
+SELECT m.lane, m.id::uuid, ` + envelopeOf(`m`) + `, m.payload, m.headers, k.revision - m.behind, m.replay
 FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::bigint[], $11::int[])
-    WITH ORDINALITY AS m(lane, id, topic, key, key_hash, type, content_type, payload, headers, behind, replay, place)
+    WITH ORDINALITY AS m(lane, id, ` + envelope + `, payload, headers, behind, replay, place)
 JOIN k ON k.key_hash = m.key_hash AND k.key = m.key
 ORDER BY m.place` + keepErrorCodeSQL
 
-const reviseSQL = `
+var reviseSQL = `
 -- Locks the keys in array order, by revision's primary key. Another producer of the same
 -- key waits here, before its message gets a seq.
 WITH k AS (
@@ -166,7 +166,7 @@ WITH k AS (
     RETURNING r.key_hash, r.key, r.revision
 )` + insertRevised
 
-const reviseGivenSQL = `
+var reviseGivenSQL = `
 -- Like revise, but some keys have a first revision, $15. Writes nothing unless each of
 -- those is the next and every key has a row. The update sees the locked versions.
 WITH k AS (
@@ -268,15 +268,15 @@ WITH fence AS MATERIALIZED (
       AND EXISTS (SELECT FROM fence)
     RETURNING *
 ), moved AS (
-    INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
-    SELECT lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
+    INSERT INTO {ready} (lane, ` + content + `)
+    SELECT lane, ` + content + `
     FROM due ORDER BY available_at, pos
     ON CONFLICT (id) DO NOTHING
     RETURNING id
 ), refused AS (
-    INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, reason)
+    INSERT INTO {parked} (lane, seq, ` + content + `, state, reason)
     SELECT lane, nextval(pg_get_serial_sequence($5::text, 'seq')::regclass),
-        id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'dead', $6::text
+        ` + content + `, 'dead', $6::text
     FROM (SELECT * FROM due WHERE id NOT IN (SELECT id FROM moved) ORDER BY available_at, pos) AS twice
 )
 SELECT (SELECT count(*) FROM moved), EXISTS (SELECT FROM fence)`
@@ -285,11 +285,11 @@ SELECT (SELECT count(*) FROM moved), EXISTS (SELECT FROM fence)`
 var readySQL = `
 -- Reads one range of ready's primary key, at most $7 rows, and passes the keys in $6. A
 -- running sum enforces $4 bytes. The size of an out-of-line payload comes from its row.
-SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, ` + readyRestSQL + `
+SELECT seq, id, ` + envelope + `, payload, headers, ` + readyRestSQL + `
 FROM (
     SELECT *, sum(size) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) - size AS before
     FROM (
-        SELECT seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, ready_at, blocked,
+        SELECT seq, id, ` + envelope + `, headers, created_at, revision, replay, ready_at, blocked,
             CASE WHEN NOT blocked THEN payload END AS payload,
             octet_length(headers) + CASE WHEN blocked THEN 0 ELSE coalesce(octet_length(payload), 0) END AS size
         FROM (
@@ -307,7 +307,7 @@ ORDER BY seq`
 //nolint:unqueryvet // columns that pass through the inner query
 var readySmallSQL = `
 -- Like ready, without the expensive sum. A row above $4 bytes comes without its seq and content.
-SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
+SELECT CASE WHEN small THEN seq END, id, ` + envelope + `,
     CASE WHEN small AND NOT blocked THEN payload END, CASE WHEN small THEN headers ELSE '' END, ` + readyRestSQL + `
 FROM (
     SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small,
@@ -348,7 +348,7 @@ const readyBlockedSQL = `CASE WHEN (
         ORDER BY p.seq LIMIT 1) IS NOT NULL
     END`
 
-const dueSQL = `
+var dueSQL = `
 -- Reads heads by parked_due_at, and passes the keys in $4, the topics in $5 and the pairs of
 -- topic and type in $6 and $7. The heads of the shelf from $9 to $10 come last. After a blocking
 -- head come its key's held rows, by parked_key, up to the next blocking row. Held rows share what
@@ -374,7 +374,7 @@ WITH head AS MATERIALIZED ((
     SELECT greatest($8::bigint, ($2::bigint - count(*)) / greatest(1, count(*) FILTER (WHERE blocking OR $8::bigint > 0))) AS each
     FROM (SELECT blocking FROM head LIMIT $2::bigint / ($8::bigint + 1) + 1) AS h
 )
-SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
+SELECT seq, ` + content + `,
     (date_part('epoch', statement_timestamp() - created_at) * 1000000)::bigint, pos, attempts,
     (date_part('epoch', statement_timestamp() - available_at) * 1000000)::bigint, reason
 FROM (
@@ -399,7 +399,7 @@ FROM (
 ) AS r
 WHERE before < $3::bigint AND (SELECT ` + primarySQL + `)`
 
-const dueRowSQL = `p.seq, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.payload, p.headers,
+var dueRowSQL = `p.seq, p.id, ` + envelopeOf(`p`) + `, p.payload, p.headers,
         p.created_at, p.revision, p.replay, p.pos, p.attempts, p.reason, p.available_at, p.blocking,
         octet_length(p.headers) + coalesce(octet_length(p.payload), 0) AS size`
 
@@ -440,8 +440,8 @@ WITH fence AS (
 
 // keepPublishedSQL archives the ready rows in gone.
 const keepPublishedSQL = `
-    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
+    INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome)
+    SELECT lane, seq, ` + content + `, 1, 'published'
     FROM gone ORDER BY seq`
 
 // The statements below run after the fence, in its transaction. Each returns the key of
@@ -476,8 +476,8 @@ WITH gone AS (
     WHERE ` + namedParkedSQL + `
     RETURNING *
 )` + beginCopySQL + `
-    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
+    INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+    SELECT lane, seq, ` + content + `, attempts + 1, 'published', reason
     FROM gone ORDER BY seq, pos` + endCopySQL
 
 const expireSQL = `
@@ -487,8 +487,8 @@ WITH gone AS (
     WHERE ` + namedReadySQL + `
     RETURNING *
 )
-INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded', '` + dialect.ExpiredReason + `'
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+SELECT lane, seq, ` + content + `, 0, 'discarded', '` + dialect.ExpiredReason + `'
 FROM gone ORDER BY seq` + keepErrorCodeSQL
 
 const expireParkedSQL = `
@@ -498,8 +498,8 @@ WITH gone AS (
     WHERE ` + namedParkedSQL + `
     RETURNING *
 )` + beginCopySQL + `
-    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', '` + dialect.ExpiredReason + `'
+    INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+    SELECT lane, seq, ` + content + `, attempts, 'discarded', '` + dialect.ExpiredReason + `'
     FROM gone ORDER BY seq, pos` + endCopySQL
 
 // failureSQL selects the nth failure. Failures are sorted by place, so a binary search finds that of a row. A join that was
@@ -507,16 +507,16 @@ WITH gone AS (
 const failureSQL = `SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
             ($7::bool[])[nth] AS blocking, ($8::text[])[nth] AS reason`
 
-const failSQL = `
+var failSQL = `
 -- By ready's index on id.
 WITH gone AS (
     DELETE FROM {ready}
     WHERE ` + namedReadySQL + `
     RETURNING *
 )` + beginCopySQL + `
-    INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
+    INSERT INTO {parked} (lane, seq, ` + content + `,
         attempts, reason, blocking, state, available_at)
-    SELECT g.lane, g.seq, g.id, g.topic, g.key, g.key_hash, g.type, g.content_type, g.payload, g.headers, g.created_at, g.revision, g.replay,
+    SELECT g.lane, g.seq, ` + contentOf(`g`) + `,
         f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
         CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
         CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
@@ -543,8 +543,8 @@ WITH gone AS (
     WHERE ` + namedReadySQL + `
     RETURNING *
 )` + beginCopySQL + `
-    INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
+    INSERT INTO {parked} (lane, seq, ` + content + `, state)
+    SELECT lane, seq, ` + content + `, 'held'
     FROM gone ORDER BY seq` + endCopySQL
 
 const promoteSQL = `
@@ -690,9 +690,9 @@ SELECT counts.* FROM (SELECT
 // In the operators' statements, {filter} stands for the conditions of a [dialect.Filter];
 // see [sqlstore.Filtered].
 
-const parkedSQL = `
+var parkedSQL = `
 -- Along parked's primary key, or the index that serves the filter.
-SELECT p.seq, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.payload, p.headers,
+SELECT p.seq, p.id, ` + envelopeOf(`p`) + `, p.payload, p.headers,
     p.created_at, p.revision, p.replay,
     (extract(epoch FROM statement_timestamp() - p.created_at) * 1000000)::bigint,
     p.pos, p.attempts, p.lane, p.state, p.blocking, coalesce(p.reason, ''),
@@ -753,8 +753,8 @@ WITH gone AS (
         LIMIT $2::bigint))
     RETURNING *
 )` + beginCopySQL + `
-    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
+    INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+    SELECT lane, seq, ` + content + `, attempts, 'discarded',
         CASE WHEN state = 'scheduled' THEN '` + frozen.DueMark + `' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
     FROM gone ORDER BY seq, pos` + endCopySQL
 
@@ -773,8 +773,8 @@ WITH gone AS (
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
     RETURNING *
 )` + beginCopySQL + `
-    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
+    INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome)
+    SELECT lane, seq, ` + content + `, 0, 'discarded'
     FROM gone ORDER BY seq` + endCopySQL
 
 // chosenToReplay selects the done rows d for a replay. $1 and $2 are the cursor, $3 is the
@@ -792,15 +792,15 @@ const chosenToReplay = `
     ORDER BY d.done_at, d.pos
     LIMIT $4::bigint`
 
-const replayBatchSQL = `
+var replayBatchSQL = `
 WITH batch AS MATERIALIZED (
-    SELECT d.done_at, d.pos, d.lane, d.id, d.topic, d.key, d.key_hash, d.type, d.content_type, d.payload, d.headers, d.created_at, d.revision
+    SELECT d.done_at, d.pos, d.lane, d.id, ` + envelopeOf(`d`) + `, d.payload, d.headers, d.created_at, d.revision
     FROM {done} AS d` + chosenToReplay + `
 )`
 
-const insertReplaySQL = `
-    INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
-    SELECT b.lane, b.id, b.topic, b.key, b.key_hash, b.type, b.content_type, b.payload, b.headers, b.created_at, b.revision,
+var insertReplaySQL = `
+    INSERT INTO {ready} (lane, ` + content + `)
+    SELECT b.lane, b.id, ` + envelopeOf(`b`) + `, b.payload, b.headers, b.created_at, b.revision,
         1 + (SELECT max(o.replay) FROM {done} AS o WHERE o.id = b.id)
     FROM batch AS b
     WHERE NOT EXISTS (SELECT FROM {parked} AS p WHERE p.id = b.id)
@@ -808,7 +808,7 @@ const insertReplaySQL = `
     ORDER BY b.done_at, b.pos
     ON CONFLICT (id) DO NOTHING`
 
-const replaySQL = `
+var replaySQL = `
 -- Reads one range of done's primary key, or its index on id. Inserts like a producer and
 -- locks no lane. The replay count exceeds that of all the id's done rows (by done_id), so
 -- each replay is distinct. Waiting messages are skipped by a lookup in ready's index on id

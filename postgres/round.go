@@ -17,7 +17,7 @@ var _ dialect.Rounder = (*store)(nil)
 // the server would plan every call anew.
 
 // selectRoundSQL selects the columns of the ready rows b.
-const selectRoundSQL = `SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
+const selectRoundSQL = `SELECT CASE WHEN small THEN seq END, id, ` + envelope + `,
     CASE WHEN small THEN payload END, CASE WHEN small THEN headers ELSE '' END,
     created_at, revision, nullif(replay, 0), ` + ageSQL + `,
     (SELECT true FROM {parked} AS p, ` + thousandSQL + `

@@ -32,9 +32,6 @@ const once = `(SELECT ` + now + `)`
 // firstShelf is the start of shelf 0; see [dialect.ShelfStart].
 const firstShelf = `4417977600000000`
 
-// content lists the columns that ready, parked and done share.
-const content = `lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload`
-
 // Schema.
 
 // lockSchemaSQL and unlockSchemaSQL take the write lock before any table exists. They leave
@@ -118,13 +115,13 @@ FROM sqlite_schema WHERE type = 'table' AND lower(name) = lower(?2)`
 // insertReadySQL and insertScheduledSQL are followed by one row of values per message. Rows
 // get their seq in list order.
 const insertReadySQL = `
-INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, headers, revision, replay, payload)
+INSERT INTO {ready} (` + enqueued + `)
 VALUES `
 
 const readyValuesSQL = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 
 const insertScheduledSQL = `
-INSERT INTO {parked} (lane, id, topic, key, key_hash, type, content_type, headers, revision, replay, payload, available_at)
+INSERT INTO {parked} (` + enqueued + `, available_at)
 VALUES `
 
 const scheduledValuesSQL = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ` + now + ` + ?)`
@@ -207,8 +204,8 @@ ORDER BY p.available_at, p.pos
 LIMIT ?2`
 
 const surfaceSQL = `
-INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload)
-SELECT lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload
+INSERT INTO {ready} (lane, id, ` + envelope + `, headers, created_at, revision, replay, payload)
+SELECT lane, id, ` + envelope + `, headers, created_at, revision, replay, payload
 FROM {parked}
 WHERE pos IN (SELECT value FROM json_each(?1))
 ORDER BY available_at, pos`
@@ -225,14 +222,14 @@ WHERE pos IN (SELECT value FROM json_each(?1))`
 // parkedColumns selects a parked row: the content and age, then the columns that only
 // parked rows have. The driver's cost is per column, so one column holds 4 times the replay
 // count, plus 2 if the key is blocked, plus 1 if there is no payload.
-const parkedColumns = `
-  ifnull(p.seq, 0), p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.headers,
+var parkedColumns = `
+  ifnull(p.seq, 0), p.id, ` + envelopeOf(`p`) + `, p.headers,
   p.created_at, ifnull(p.revision, 0), max(0, ` + once + ` - p.created_at),
   4 * p.replay + (p.payload IS NULL), p.payload,
   p.lane, p.pos, p.attempts`
 
 // dueColumns adds how long the row has been due, and its reason.
-const dueColumns = parkedColumns + `, ` + once + ` - p.available_at, ifnull(p.reason, '')`
+var dueColumns = parkedColumns + `, ` + once + ` - p.available_at, ifnull(p.reason, '')`
 
 const placeColumns = `p.pos, p.seq, p.key_hash, octet_length(p.headers) + ifnull(octet_length(p.payload), 0)`
 
@@ -249,7 +246,7 @@ ORDER BY p.available_at, p.pos
 LIMIT ?4 + 0`
 
 // readParkedSQL returns rows in the order of the list.
-const readParkedSQL = `
+var readParkedSQL = `
 SELECT` + dueColumns + `
 FROM json_each(?1) AS k CROSS JOIN {parked} AS p WHERE p.pos = k.value`
 
@@ -295,9 +292,9 @@ FROM (
 
 // readySQL reads one range of ready_lane. If the lane has any blocked key, it checks
 // parked_blocked for each keyed row. It skips the payloads of blocked rows.
-const readySQL = `
+var readySQL = `
 SELECT
-  r.seq, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.headers,
+  r.seq, r.id, ` + envelopeOf(`r`) + `, r.headers,
   r.created_at, ifnull(r.revision, 0), max(0, ` + once + ` - r.ready_at),
   4 * r.replay + 2 * ` + blocked + ` + (r.payload IS NULL),
   CASE WHEN ` + blocked + ` THEN NULL ELSE r.payload END
@@ -488,7 +485,7 @@ const (
 	requeueableSQL = ` AND (state = 'dead' OR (state IN ('scheduled', 'retry') AND available_at > ` + now + `))`
 )
 
-const parkedSQL = `
+var parkedSQL = `
 SELECT` + parkedColumns + `,
   p.state, p.blocking, ifnull(p.reason, ''), p.available_at - ` + now + `, p.parked_at
 FROM {parked} AS p
@@ -591,8 +588,8 @@ ORDER BY done_at, pos LIMIT ?`
 // replaySQL sets the replay count to one more than that of any done row with the same id, so that a second replay
 // differs from the first.
 const replaySQL = `
-INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload)
-SELECT lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision,
+INSERT INTO {ready} (lane, id, ` + envelope + `, headers, created_at, revision, replay, payload)
+SELECT lane, id, ` + envelope + `, headers, created_at, revision,
   1 + (SELECT max(o.replay) FROM {done} AS o WHERE o.id = d.id), payload
 FROM {done} AS d
 WHERE pos IN (SELECT value FROM json_each(?1))

@@ -113,12 +113,6 @@ const (
     payload varchar(max) '$.payload', headers varchar(max) '$.headers', revision bigint '$.revision', replay int '$.replay', delay bigint '$.delay')`
 )
 
-// content lists the columns that the three message tables share, except seq. contentOf
-// qualifies them.
-const content = `lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay`
-
-func contentOf(t string) string { return t + `.` + strings.ReplaceAll(content, `, `, `, `+t+`.`) }
-
 // readyOf and parkedOf join a list to its rows in lane @p2, by primary key and id.
 var (
 	readyOf = `INNER LOOP JOIN {ready} AS r ` + seekPK + `
@@ -248,14 +242,14 @@ var messageColumns = `m.lane, ` + hexID(`m.id`) + `, ` + hexBytes(`m.topic`) + `
 var insertSQL = `
 -- ORDER BY makes the server assign seqs in list order ("INSERT", limitations). CONVERT
 -- keeps NULL and empty values distinct.
-INSERT INTO {ready} (lane, id, topic, [key], key_hash, type, content_type, payload, headers, revision, replay)
+INSERT INTO {ready} (` + enqueued + `)
 SELECT ` + messageColumns + `
 FROM ` + messageList + ` AS m
 ORDER BY m.nth`
 
 var scheduleSQL = `
 -- Like insert.
-INSERT INTO {parked} (lane, id, topic, [key], key_hash, type, content_type, payload, headers, revision, replay, available_at)
+INSERT INTO {parked} (` + enqueued + `, available_at)
 SELECT ` + messageColumns + `,
     ` + after(now, `m.delay`) + `
 FROM ` + messageList + ` AS m
@@ -375,7 +369,7 @@ WHERE (SELECT TOP (1) p.seq FROM {parked} AS p ` + seek("parked_blocked") + `
 
 var readySQL = `
 -- By ready's primary key. Omits the payloads of blocked rows.
-SELECT r.seq, 0, 0, r.lane, r.id, r.topic, r.[key], r.key_hash, r.type, r.content_type,
+SELECT r.seq, 0, 0, r.lane, r.id, ` + envelopeOf(`r`) + `,
     CASE WHEN n.blocked = 0 THEN r.payload END, r.headers,
     ` + micros1970(`r.created_at`) + `, COALESCE(r.revision, 0), r.replay,
     ` + age(`r.ready_at`) + `, n.blocked
@@ -429,7 +423,7 @@ CROSS APPLY (
 WHERE b.seq IS NULL OR h.seq < b.seq`
 
 // parkedColumns selects a parked row.
-var parkedColumns = `COALESCE(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.[key], p.key_hash, p.type, p.content_type,
+var parkedColumns = `COALESCE(p.seq, 0), p.pos, p.attempts, p.lane, p.id, ` + envelopeOf(`p`) + `,
     p.payload, p.headers,
     ` + micros1970(`p.created_at`) + `, COALESCE(p.revision, 0), p.replay,
     ` + age(`p.created_at`) + `, 0`
@@ -801,7 +795,7 @@ SELECT k.revision FROM {revision} AS k ` + lockOne + ` WHERE k.key_hash = @p1 AN
 var reviseSQL = `
 -- Like insert, but runs after raiseRevision. In the list, revision counts the key's later
 -- messages.
-INSERT INTO {ready} (lane, id, topic, [key], key_hash, type, content_type, payload, headers, revision, replay)
+INSERT INTO {ready} (` + enqueued + `)
 SELECT ` + strings.Replace(messageColumns, `m.revision`, `
     (SELECT k.revision FROM {revision} AS k `+seekPK+`
      WHERE k.key_hash = m.key_hash AND k.[key] = CAST(`+hexBytes(`m.message_key`)+` AS varbinary(512))) - m.revision`, 1) + `
