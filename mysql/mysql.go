@@ -30,6 +30,13 @@
 // that no message will appear below a floor. So reads get slower until that snapshot ends.
 package mysql
 
+// The engines share their file names; docs/writing-an-engine.md lists them. Start with these:
+//
+//   - queries.go holds the statements, and columns.go a message's columns.
+//   - sql.go describes the SQL for the shared code that searches, repairs and moves.
+//   - schema/ holds the migrations, the routines for other languages and the roles' grants.
+//   - partition.go keeps the daily partitions of the done table.
+
 import (
 	"errors"
 	"fmt"

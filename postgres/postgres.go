@@ -16,6 +16,15 @@
 // too. A relay calls Check when it starts.
 package postgres
 
+// The engines share their file names; docs/writing-an-engine.md lists them. Start with these:
+//
+//   - queries.go holds the statements, and columns.go a message's columns.
+//   - sql.go describes the SQL for the shared code that searches, repairs and moves.
+//   - schema/ holds the migrations, the routines for other languages and the roles' grants.
+//   - partition.go keeps the daily partitions of the done table.
+//   - citus.go says how statements differ on Citus.
+//   - tail/ wakes relays from the write-ahead log.
+
 import (
 	"strings"
 	"time"

@@ -35,6 +35,12 @@
 // key. Insert a delayed message into outbox_parked instead, with available_at set.
 package sqlite
 
+// The engines share their file names; docs/writing-an-engine.md lists them. Start with these:
+//
+//   - queries.go holds the statements, and columns.go a message's columns.
+//   - sql.go describes the SQL for the shared code that searches, repairs and moves.
+//   - schema/ holds the migrations.
+
 import (
 	"fmt"
 	"strings"

@@ -4,4 +4,19 @@
 //
 // It contains no SQL and knows no engine. Each engine keeps its statements, its locking
 // and its handling of errors.
+//
+// # Files
+//
+//   - steps.go lists the schema's versions. A new table or index needs a step there, and a
+//     file in each engine's schema folder.
+//   - query.go and tx.go run statements and transactions. args.go converts arguments, and
+//     scan.go and columns.go scan results.
+//   - batch.go chooses the rows that a relay reads.
+//   - filter.go turns a filter into conditions.
+//   - change.go, replay.go and edit.go hold the steps of an operator's changes.
+//   - inbox.go records a batch of ids.
+//
+// The packages below this one do write SQL, from an engine's description: sqlkey finds and
+// erases by key, sqlrepair lists messages and undoes a discard, sqlmove moves an outbox, and
+// sqlroutine installs the stored routines.
 package sqlstore
