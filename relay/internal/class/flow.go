@@ -74,7 +74,7 @@ func (f *Flow) First() bool { return f.calls == 0 && f.spent <= f.Class.set.cloc
 
 // Single reports whether the flow's next call gets one message, so that no others fail or hang with it.
 func (f *Flow) Single() bool {
-	failing := f.failed || f.Class.trips > 0
+	failing := f.failed || !f.Class.breaker.closed()
 	return f.hung || f.isRetries() && failing
 }
 

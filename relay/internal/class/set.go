@@ -1,9 +1,3 @@
-// Package class decides which messages get a relay's publish calls. It is a state machine: the caller
-// supplies time, randomness and the broker's answers. It never decides what an error costs.
-//
-// A [Class] is the messages that are likely to fail together: a topic, or what the publisher names. Its
-// new messages and its retries are two [Flow]s, each with a limit of calls. An outage opens the class's
-// circuit breaker, which delays the retries.
 package class
 
 import (
@@ -123,8 +117,7 @@ func (s *Set) Reconnected(now time.Time) {
 	s.delayedUntil = time.Time{}
 	s.silentUntil = time.Time{}
 	for _, c := range s.classes {
-		c.probeAt = now
-		c.delays = 0
+		c.breaker.reconnect(now)
 	}
 }
 
@@ -137,7 +130,7 @@ func (s *Set) prune(now time.Time) {
 			used[c.destination] = true
 			return false
 		}
-		c.closeBreaker()
+		c.reportClosed()
 		return true
 	})
 	maps.DeleteFunc(s.destinations, func(_ string, d *destination) bool { return !used[d] && !d.reported })
