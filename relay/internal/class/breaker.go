@@ -67,6 +67,10 @@ func (b *breaker) answer(now time.Time) {
 	if b.down() {
 		b.recovered = now
 	}
+	b.close()
+}
+
+func (b *breaker) close() {
 	b.state = breakerClosed
 	b.delays = 0
 }

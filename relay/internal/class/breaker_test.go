@@ -15,6 +15,7 @@ func TestBreakerTransitions(t *testing.T) {
 	answers := func(r *rig, c *Class) { c.Answered(r.now) }
 	reconnects := func(r *rig, _ *Class) { r.Reconnected(r.now) }
 	sweeps := func(r *rig, c *Class) { c.Sweep(r.now) }
+	forgotten := func(r *rig, _ *Class) { r.prune(r.now.Add(time.Hour)) }
 	reach := map[breakerState][]event{
 		breakerOpen: {newFails},
 		breakerDown: {newFails, delayEnds, retryFails},
@@ -48,6 +49,7 @@ func TestBreakerTransitions(t *testing.T) {
 		{"down/next outage", breakerDown, []event{answers, newFails}, breakerOpen, time.Second, 1},
 		{"down/reconnect", breakerDown, []event{reconnects}, breakerDown, 0, 0},
 		{"down/sweep", breakerDown, []event{sweeps}, breakerDown, 0, 0},
+		{"down/class is forgotten", breakerDown, []event{forgotten}, breakerClosed, 0, 0},
 		{"down/probe fails", breakerDown, []event{delayEnds, retryFails}, breakerDown, 4 * time.Second, 0},
 		{"down/probe fails after a reconnect", breakerDown, []event{reconnects, retryFails}, breakerDown, time.Second, 0},
 	} {

@@ -130,6 +130,7 @@ func (s *Set) prune(now time.Time) {
 			used[c.destination] = true
 			return false
 		}
+		c.breaker.close() // a window may still refer to the class
 		c.reportClosed()
 		return true
 	})
