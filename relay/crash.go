@@ -2,7 +2,6 @@ package relay
 
 import (
 	"errors"
-	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -16,8 +15,7 @@ import (
 //
 //  1. After a lease has expired, the lane's first messages are parked and watched.
 //  2. A watched message is marked shortly before its call, and its outcome replaces the mark. That costs no attempt.
-//  3. A message that still has the mark is a suspect. Many suspects are tried by halves, with no other call under way.
-//  4. Each of the last few is tried alone, and its attempt is stored beforehand.
+//  3. A message that still has the mark is a suspect. It is tried alone, and its attempt is stored beforehand.
 //     Only this step blames a crash, since a reason stays with a message that is published or discarded.
 
 var (
@@ -85,65 +83,11 @@ func (d *driver) sendSuspect() bool {
 	if taken {
 		return d.sendSuspect() // another relay was quicker
 	}
-	items := d.takeSuspects(q)
-	if len(items) == 1 {
-		d.relay.observe(Suspected{Message: message(h.lease, items[0])})
-		d.markSuspect(h, items[0])
-	} else {
-		d.markGroup(h, q, items)
-	}
+	items := q.Take(1)
+	d.relay.observe(Suspected{Message: message(h.lease, items[0])})
+	d.markSuspect(h, items[0])
 	s.call = d.startCall(h, q, items)
 	return recent(s.call)
-}
-
-// fewSuspects is how many suspects are tried one by one. That takes less time than the crashes of further halving.
-const fewSuspects = 16
-
-// takeSuspects takes half of a queue's suspects, as far as they fit into a call. If there are few, it takes one.
-func (d *driver) takeSuspects(q *window.Queue) []*window.Item {
-	const parked = true
-	fits := func(it *window.Item) bool {
-		sameRules := it.Flow == q.Flow && it.Gate == q.Gate
-		return sameRules && mayShareCall(it) && !d.expired(it)
-	}
-	n := len(q.Upcoming(nil, math.MaxInt, fits))
-	if n <= fewSuspects || !fits(q.Front()) {
-		return q.Take(1)
-	}
-	most := min(n/2, d.callSize(q), q.Gate.Allows(parked))
-	items := q.TakeWhile(most, fits)
-	if d.relay.ordered || q.Flow.Class.IsHandler() {
-		return window.Follow(items, most, fits)
-	}
-	return items
-}
-
-// mayShareCall reports whether a suspect may be tried with others. One that has crashed alone may not, nor one whose handler has failed.
-func mayShareCall(it *window.Item) bool {
-	handlerFailed := it.Flow.Class.IsHandler() && (it.Row.Attempts > 0 || it.Part != 0)
-	return it.Kind == window.Suspect && frozen.KindOf(it.Row.LastReason) == frozen.Begun && !handlerFailed
-}
-
-// callSize returns how many messages of a queue share a call in a backlog.
-func (d *driver) callSize(q *window.Queue) int {
-	r := d.relay
-	switch {
-	case q.Flow.Single():
-		return 1
-	case q.Flow.Class.IsHandler():
-		return q.Flow.Class.BatchSize(d.now)
-	case r.serial != nil && r.serial.OneByOne(q.Topic):
-		return 1
-	case r.ordered:
-		return d.cfg.PublishSize
-	default:
-		return min(d.cfg.PublishSize, r.batch.Part(r.concurrency).Rows)
-	}
-}
-
-func (d *driver) hasSuspect() bool {
-	_, q := d.nextSuspect()
-	return q != nil
 }
 
 func (d *driver) nextSuspect() (*hold, *window.Queue) {

@@ -282,19 +282,18 @@ func TestCallsShareTheirMarks(t *testing.T) {
 	})
 }
 
-func TestKillerInABatchIsFoundByHalves(t *testing.T) {
+func TestKillerInABatchDiesAlone(t *testing.T) {
 	long.NightlyUnderRace(t, "simulates a long load")
 	for _, before := range []int{0, 123, 250, 399} {
 		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			others := m.enqueue(t, o, typed("before", before)...)
 			killer := m.enqueue(t, o, typed("killer", 1)...)
 			others = append(others, m.enqueue(t, o, typed("after", 399-before)...)...)
-			b, e := &broker{ordered: true}, &events{}
-			crashes := live(t, m, o, b, relay.Config{MaxAttempts: 1, Observer: e})
+			crashes := live(t, m, o, &broker{ordered: true}, relay.Config{MaxAttempts: 1})
 			m.wantState(t, dialect.Dead, killer...)
 			m.wantState(t, "done", others...)
-			if alone := count[relay.Suspected](e); alone > 32 || crashes > 1+2+5 {
-				t.Errorf("behind %d messages: %d suspects went alone in %d crashes, want at most 32 in 8", before, alone, crashes)
+			if crashes > 1+2 {
+				t.Errorf("behind %d messages: %d crashes, want at most 3", before, crashes)
 			}
 		})
 	}
@@ -331,7 +330,7 @@ func TestThrottledMarksStallNoKey(t *testing.T) {
 	})
 }
 
-func TestOtherKillersDoNotUndoTheHalving(t *testing.T) {
+func TestSeveralKillersInABatchDie(t *testing.T) {
 	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		messages := typed("mixed", 400)
 		for i := 88; i < len(messages); i += 133 {
@@ -340,7 +339,7 @@ func TestOtherKillersDoNotUndoTheHalving(t *testing.T) {
 		ids := m.enqueue(t, o, messages...)
 		crashes := live(t, m, o, &broker{ordered: true}, relay.Config{MaxAttempts: 2})
 		m.wantState(t, dialect.Dead, ids[88], ids[221], ids[354])
-		if most := 3 * (2 + 2 + 5); crashes > most {
+		if most := 3 * (2 + 2); crashes > most {
 			t.Errorf("%d crashes, want at most %d", crashes, most)
 		}
 	})

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"slices"
 	"sync/atomic"
 
@@ -40,7 +39,7 @@ func (d *driver) markWatched(h *hold, q *window.Queue, items []*window.Item) {
 	d.attach(h, m)
 }
 
-// markSuspect prepares the mark of a suspect that goes alone. It spends an attempt.
+// markSuspect prepares the mark of a suspect. It spends an attempt.
 func (d *driver) markSuspect(h *hold, it *window.Item) {
 	rules := d.cfg.rules(it.Flow.Class)
 	f := withReason(it, frozen.CrashedText)
@@ -48,20 +47,6 @@ func (d *driver) markSuspect(h *hold, it *window.Item) {
 	f.Delay = d.relay.dice.Retry(f.Attempts, rules.RetryMin, rules.RetryMax)
 	var m marking
 	m.add(it, f)
-	d.attach(h, m)
-}
-
-// markGroup prepares the marks of suspects that share a call. If it crashes, the queue's other suspects are only watched.
-func (d *driver) markGroup(h *hold, q *window.Queue, group []*window.Item) {
-	var m marking
-	for _, it := range group {
-		m.add(it, withReason(it, frozen.BegunText))
-	}
-	for _, it := range q.Upcoming(group, math.MaxInt, mayShareCall) {
-		if !it.Marked() {
-			m.add(it, withReason(it, frozen.UnreleasedText))
-		}
-	}
 	d.attach(h, m)
 }
 

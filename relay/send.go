@@ -113,8 +113,6 @@ func (d *driver) mayTry(h *hold, q *window.Queue) bool {
 		return false
 	case it.Watched && d.suspects.call != nil: // it was near an earlier crash too, and the suspect would get the blame for another
 		return false
-	case it.Watched && q.Kind != window.Suspect && d.hasSuspect(): // its crash would undo the halving
-		return false
 	case h.closed(): // the lane is about to be released
 		return false
 	default: // a lane that was behind or failing for Config.Turn lets its calls end, so that another relay can take it

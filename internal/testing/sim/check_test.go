@@ -33,18 +33,10 @@ func (w *world) poisonLives() bool {
 	return slices.ContainsFunc(w.messages[:w.Poisons], func(m *message) bool { return !m.dead })
 }
 
-// halvings returns how many crashes may be needed to narrow a batch down to 16 suspects.
-func (w *world) halvings() (n int) {
-	for suspects := w.Config.Batch; suspects > 16 && !w.Serial; suspects /= 2 {
-		n++
-	}
-	return n
-}
-
 // checkDeath runs when a message dies.
 func (w *world) checkDeath(m *message, err error) {
 	switch a := w.lasting(m); {
-	case a == kills && (!strings.Contains(err.Error(), "the process ended") || m.tries > (w.Config.MaxAttempts+2+w.halvings())*w.Poisons+len(w.Storm)):
+	case a == kills && (!strings.Contains(err.Error(), "the process ended") || m.tries > (w.Config.MaxAttempts+2)*w.Poisons+len(w.Storm)):
 		w.fail(m, "message %d died after %d crashes, with the reason %q", m.n, m.tries, err)
 	case a == refuses && m.tries < w.Config.MaxAttempts && w.crashes == 0:
 		w.fail(m, "message %d died after %d tries", m.n, m.tries)

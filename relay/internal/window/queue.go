@@ -44,15 +44,6 @@ func (q *Queue) Take(n int) (taken []*Item) {
 // Pop is like [Queue.Take] for the oldest item.
 func (q *Queue) Pop() *Item { return q.Take(1)[0] }
 
-// TakeWhile is like [Queue.Take], but stops at the first item that ok rejects.
-func (q *Queue) TakeWhile(most int, ok func(*Item) bool) []*Item {
-	n := 0
-	for n < min(most, len(q.items)) && ok(q.items[n]) {
-		n++
-	}
-	return q.Take(n)
-}
-
 // Upcoming returns up to most items that are likely to be taken after the given ones: the queue's
 // own, and then the next of each key in turn. In each key it stops at the first item that ok rejects.
 func (q *Queue) Upcoming(taken []*Item, most int, ok func(*Item) bool) (upcoming []*Item) {
