@@ -57,7 +57,7 @@ func (r *Relay) readRules(ctx context.Context, read *rulesRead) error {
 		case err == nil:
 			read.changed = len(read.Rules) > 0 || len(state.Rules) > 0
 			read.State = state
-			read.plan = fullSurvey(state.Rules, r.clock.now())
+			read.plan = planUnder(state.Rules, r.clock.now())
 		case r.classify(err) == dialect.Missing:
 			r.erred(ctx, "read controls", err)
 		default:

@@ -15,8 +15,7 @@ import (
 
 // shelves is what a relay knows about all lanes' shelves.
 type shelves struct {
-	current    bool        // a full survey has begun since the start, the last end of a pause and the last failure
-	next       int         // where the next survey looks for messages that the relay does not expect
+	current    bool        // a survey has begun since the start, the last end of a pause and the last failure
 	surveyAt   time.Time   // the earliest time for the next survey
 	offerFirst bool        // the last survey's lanes were offered before the poll's
 	some       atomic.Bool // a shelf has messages
@@ -66,39 +65,20 @@ func shelvesWhere(wanted func(shelf int) bool) *shelfSet {
 	return &plan
 }
 
-// fullSurvey returns the plan for new rules, which the gates do not know yet: every shelf that they do not close.
-func fullSurvey(rules []control.Rule, now time.Time) *shelfSet {
+// planUnder returns the plan for new rules, which the gates do not know yet: every shelf that they do not close.
+func planUnder(rules []control.Rule, now time.Time) *shelfSet {
 	return shelvesWhere(func(shelf int) bool {
 		return !slices.ContainsFunc(rules, func(r control.Rule) bool { return r.Shelf == shelf && r.Paused(now) })
 	})
 }
 
-// planSurvey chooses the shelves for the next poll to read, or returns nil. It leaves out closed shelves, so that pauses
-// cost no statements. Between two pauses, a shelf without a pace rarely gets messages, so those gaps take turns.
-// A shelf with a pace is always read, since another relay may leave messages there at any time.
+// planSurvey chooses the shelves for the next poll to read, or returns nil. It leaves out closed shelves.
 func (d *driver) planSurvey() *shelfSet {
 	if !d.surveyDue() {
 		return nil
 	}
-	r := d.relay
-	s := &r.shelves
-	full := !s.current || d.cfg.UntilEmpty && d.polls.clean
-	s.current = true
-
-	var stocked shelfSet
-	for i := range r.lanes {
-		for _, shelf := range r.lanes[i].shelves {
-			stocked[shelf] = true
-		}
-	}
-	from, to := r.gates.NextGap(s.next)
-	s.next = to
-	return shelvesWhere(func(shelf int) bool {
-		inTurn := from <= shelf && shelf < to
-		expected := stocked[shelf] || r.gates.Pace(shelf) != nil
-		wanted := full || inTurn || expected
-		return wanted && !r.gates.Closed(shelf)
-	})
+	d.relay.shelves.current = true
+	return shelvesWhere(func(shelf int) bool { return !d.relay.gates.Closed(shelf) })
 }
 
 // survey reads the planned shelves. It also deletes the rules that nothing needs any more.

@@ -9,8 +9,8 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-func TestPausesCostAnIdleRelayNothing(t *testing.T) {
-	for _, gaps := range []bool{false, true} {
+func TestOnlyGapsBetweenPausesCostAnIdleRelayQueries(t *testing.T) {
+	for _, gaps := range []int{0, 3} {
 		withControls(t, 4, func(t *testing.T, c *controlled) {
 			for i := range 100 {
 				topic := fmt.Sprint("tenant", i)
@@ -21,14 +21,14 @@ func TestPausesCostAnIdleRelayNothing(t *testing.T) {
 			b := &broker{}
 			defer run(t, c.o, b, relay.Config{})()
 			time.Sleep(time.Second)
-			for i := 1; gaps && i < 100; i += 2 {
-				c.resume(outbox.Scope{Topic: fmt.Sprint("tenant", i)})
+			for i := range gaps {
+				c.resume(outbox.Scope{Topic: fmt.Sprint("tenant", 2*i+1)})
 			}
 			time.Sleep(9 * time.Second)
 			c.count()
 			time.Sleep(20 * time.Second)
-			if ops := c.count(); ops["shelves"] > 2*ops["poll"]+2 {
-				t.Errorf("gaps %v: %d polls took %d queries for shelves, want at most two each", gaps, ops["poll"], ops["shelves"])
+			if ops := c.count(); ops["shelves"] > (2+gaps)*(ops["poll"]+1) {
+				t.Errorf("%d gaps: %d polls took %d queries for shelves, want at most %d each", gaps, ops["poll"], ops["shelves"], 2+gaps)
 			}
 			time.Sleep(150*time.Second + aPoll)
 			b.wantAll(t, "tenant50", 1)
@@ -46,7 +46,7 @@ func TestPacedShelfOfAnotherRelayIsFoundAmongPauses(t *testing.T) {
 		}
 		b := &broker{}
 		heir := newRelay(t, c.o, b, relay.Config{Owner: "heir"})
-		for range 3 { // the first surveys under new rules read every open shelf
+		for range 3 { // it learns the rules while the shelf is empty
 			c.must(heir.Drain(t.Context(), nil))
 		}
 

@@ -188,22 +188,6 @@ func (s *Set) Closed(shelf int) bool {
 	return slices.ContainsFunc(s.pauses, func(r control.Rule) bool { return r.Shelf == shelf })
 }
 
-// NextGap returns the first run of open shelves at or after a shelf. After the last run, it returns the first.
-func (s *Set) NextGap(shelf int) (from, to int) {
-	from = shelf
-	for from < dialect.MaxShelves && s.Closed(from) {
-		from++
-	}
-	if from == dialect.MaxShelves && shelf > 0 {
-		return s.NextGap(0)
-	}
-	to = from
-	for to < dialect.MaxShelves && !s.Closed(to) {
-		to++
-	}
-	return from, to
-}
-
 // AllPaused reports whether the whole outbox is paused.
 func (s *Set) AllPaused() bool {
 	return slices.ContainsFunc(s.pauses, func(r control.Rule) bool { return r.Scope == control.Scope{} })
