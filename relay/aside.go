@@ -28,7 +28,7 @@ func untried(err error) bool { return errors.Is(err, errSetAside) || errors.Is(e
 func (d *driver) moveAside(h *hold, q *window.Queue) {
 	c := q.Flow.Class
 	if q.Len() > 0 && q.Kind != window.Unsent && !q.Gate.Paused() {
-		d.noteIfFailing(h, c, 0)
+		d.turns.noteIfFailing(h, c, 0)
 	}
 	for q.Len() > 0 {
 		it := q.Front()

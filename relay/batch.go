@@ -11,8 +11,15 @@ import (
 
 // This file forms and splits the batches of a consumer's handlers. A shared transaction is a batch too.
 
+// batcher forms and splits batches.
+type batcher struct {
+	*loop
+	clock *clock
+	parts int // counts the parts of failed batches
+}
+
 // awaitsBatch reports whether a queue waits for more messages, to fill its handler's batch.
-func (d *driver) awaitsBatch(h *hold, q *window.Queue) bool {
+func (b *batcher) awaitsBatch(h *hold, q *window.Queue) bool {
 	c := q.Flow.Class
 	it := q.Front()
 	switch {
@@ -20,13 +27,13 @@ func (d *driver) awaitsBatch(h *hold, q *window.Queue) bool {
 		return false
 	case q.Kind != window.Ready, it.Part != 0: // a retry, or a part of a failed batch, has waited before
 		return false
-	case h.reader.ready.hasBacklog(), d.cfg.UntilEmpty: // the window has no room for more, or no more will come
+	case h.reader.ready.hasBacklog(), b.cfg.UntilEmpty: // the window has no room for more, or no more will come
 		return false
-	case h.window.Has(c.BatchSize(d.now), q.Flow):
+	case h.window.Has(c.BatchSize(b.now), q.Flow):
 		return false
 	default:
 		left := c.Rules.Wait - max(0, it.Row.Age)
-		return !d.reachedOrSetTimer(it.Read.Add(left))
+		return !b.reachedOrSetTimer(it.Read.Add(left))
 	}
 }
 
@@ -35,9 +42,9 @@ const refillAfter = 50 * time.Millisecond
 
 // refillBatch takes a waiting batch out of the window if reads have skipped newer messages of
 // its keys. The next read gets them all. The wait goes on, since it counts from a message's age.
-func (d *driver) refillBatch(h *hold, q *window.Queue) {
+func (b *batcher) refillBatch(h *hold, q *window.Queue) {
 	mayHaveMore := h.reader.skipped && !h.reader.running()
-	if !mayHaveMore || q.Len() == 0 || !d.awaitsBatch(h, q) {
+	if !mayHaveMore || q.Len() == 0 || !b.awaitsBatch(h, q) {
 		return
 	}
 	first := q.Front()
@@ -45,7 +52,7 @@ func (d *driver) refillBatch(h *hold, q *window.Queue) {
 		return
 	}
 	delay := max(refillAfter, min(first.Row.Age/4, time.Second))
-	if !d.reachedOrSetTimer(first.Read.Add(delay)) {
+	if !b.reachedOrSetTimer(first.Read.Add(delay)) {
 		return
 	}
 	for q.Len() > 0 && q.Front().Part == 0 {
@@ -56,15 +63,15 @@ func (d *driver) refillBatch(h *hold, q *window.Queue) {
 
 // takeBatch takes the messages for a handler's next call, from all topics. It takes one key after the other, which
 // leaves keys for further calls. Ignored messages go along with their keys, and count only toward allowed.
-func (d *driver) takeBatch(h *hold, q *window.Queue, allowed int) []*window.Item {
+func (b *batcher) takeBatch(h *hold, q *window.Queue, allowed int) []*window.Item {
 	first := q.Front()
-	room := d.batchSize(h, q)
-	if room <= 1 || !d.mayJoin(first, first) {
+	room := b.batchSize(h, q)
+	if room <= 1 || !b.mayJoin(first, first) {
 		return q.Take(1)
 	}
 	admit := func(it *window.Item) bool {
 		switch {
-		case !d.mayJoin(it, first):
+		case !b.mayJoin(it, first):
 			return false
 		case it.Flow == q.Flow && room > 0:
 			room--
@@ -77,37 +84,37 @@ func (d *driver) takeBatch(h *hold, q *window.Queue, allowed int) []*window.Item
 }
 
 // batchSize returns the most messages for a queue's next call. Messages share a transaction only if they would wait otherwise.
-func (d *driver) batchSize(h *hold, q *window.Queue) int {
+func (b *batcher) batchSize(h *hold, q *window.Queue) int {
 	c := q.Flow.Class
 	backlog := h.reader.urgent || h.window.Waiting > c.Free()
 	if q.Flow.Single() || c.Rules.Shares && !backlog {
 		return 1
 	}
-	return c.BatchSize(d.now)
+	return c.BatchSize(b.now)
 }
 
 // mayJoin reports whether a message may be in one batch with first, apart from its type. One that has failed before goes alone.
-func (d *driver) mayJoin(it, first *window.Item) bool {
+func (b *batcher) mayJoin(it, first *window.Item) bool {
 	goesAlong := it.Flow.Class.Ignored() && it.Gate == nil && len(first.Gate.Paces()) == 0 // a pace would count it
 	sameRules := it.Kind == first.Kind && (it.Gate == first.Gate || goesAlong)
-	if !sameRules || it.Part != first.Part || d.expired(it) {
+	if !sameRules || it.Part != first.Part || b.clock.expired(b.loop, it) {
 		return false
 	}
 	return it.Row.Attempts == 0 && frozen.KindOf(it.Row.LastReason) != frozen.Split
 }
 
 // noteBatch adapts the size of a handler's batches to the result of a call.
-func (d *driver) noteBatch(c *call, err error) {
+func (b *batcher) noteBatch(c *call, err error) {
 	of := c.Flow.Class
 	if !of.IsHandler() || interrupted(err) {
 		return
 	}
-	of.Called(d.now.Sub(c.Began), c.ownItems(), err == nil)
+	of.Called(b.now.Sub(c.Began), c.ownItems(), err == nil)
 	if !isSplit(err) {
 		return
 	}
 	if isConflict(err) || errors.Is(err, errPublishTimeout) || of.SharesTx() {
-		of.FallBack(d.now, c.Began)
+		of.FallBack(b.now, c.Began)
 	}
 }
 
@@ -129,13 +136,13 @@ func shouldSplit(err error) bool {
 
 // split halves a batch that failed. A shared transaction becomes single messages, since
 // each further failure would repeat outside calls. The parts stay in the window.
-func (d *driver) split(c *call, err error) {
+func (b *batcher) split(c *call, err error) {
 	singly := c.Flow.Class.SharesTx()
 	for i, it := range c.items {
 		if singly || i == 0 || i == len(c.items)/2 {
-			d.parts++
+			b.parts++
 		}
-		it.Part = d.parts
+		it.Part = b.parts
 		it.Err = err
 	}
 }

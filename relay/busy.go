@@ -10,21 +10,21 @@ import "slices"
 const fewRows = 16
 
 // worksThrough reports whether a lane's handler should finish its window before the lane settles and reads again.
-func (d *driver) worksThrough(h *hold) bool {
+func (t *turns) worksThrough(h *hold) bool {
 	if !h.oneHandler || h.window.Waiting == 0 {
 		return false
 	}
-	if h.closed() || d.ending || d.hasSlowCall(h) {
+	if h.closed() || t.ending || t.hasSlowCall(h) {
 		return false
 	}
-	busy := d.relay.classes.Busy()
+	busy := t.classes.Busy()
 	switch {
 	case busy && h.reader.ready.hasBacklog(): // more messages would only wait for a call
-		return !d.reachedOrSetTimer(h.reader.lastRows.Add(d.cfg.Turn))
+		return !t.reachedOrSetTimer(h.reader.lastRows.Add(t.cfg.Turn))
 	case h.window.Waiting <= fewRows:
 		return false
 	case busy, h.hasBatchCall():
-		return !d.reachedOrSetTimer(h.reader.lastRows.Add(maxShortWait))
+		return !t.reachedOrSetTimer(h.reader.lastRows.Add(maxShortWait))
 	default:
 		return false
 	}

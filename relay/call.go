@@ -20,7 +20,7 @@ type call struct {
 func (d *driver) startCall(h *hold, q *window.Queue, items []*window.Item) *call {
 	r := d.relay
 	c := d.addCall(h, q, items)
-	d.markWatched(h, q, items)
+	d.crashes.markWatched(h, q, items)
 	isHandler := q.Flow.Class.IsHandler()
 	rules := d.cfg.rules(q.Flow.Class)
 	about := handling.Call{Batch: len(items) > 1, Brief: d.cfg.UntilEmpty, Paused: r.gates.Pauses(), Trail: h.trail}

@@ -1,12 +1,16 @@
 package relay
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -23,8 +27,24 @@ var (
 	errCrashed    = errors.New(frozen.CrashedText)
 )
 
+// suspecting is true while any relay of this process tries a suspect, since a crash would count against all of them.
+var suspecting atomic.Bool
+
+// crashes marks watched messages, and gives suspects their tries.
+type crashes struct {
+	*loop
+	classes   *class.Set
+	dice      backoff.Dice
+	markAhead int // how many messages to mark beyond those of a call
+	store     func(context.Context, dialect.Lease, []dialect.Failure) error
+
+	call  *call     // the call of a suspect, until it is settled
+	since time.Time // when other messages began to wait for it
+	next  time.Time // the earliest time for the next suspect
+}
+
 // watch prepares a message that was just read for the step that it has reached.
-func (d *driver) watch(h *hold, it *window.Item) {
+func (c *crashes) watch(h *hold, it *window.Item) {
 	last := frozen.KindOf(it.Row.LastReason)
 	switch {
 	case it.Kind == window.Unsent:
@@ -35,7 +55,7 @@ func (d *driver) watch(h *hold, it *window.Item) {
 		}
 	case last != frozen.Begun && last != frozen.Crashed:
 		it.Watched = h.reader.due.inherited || last == frozen.Unreleased
-	case it.Row.Attempts < d.cfg.rules(it.Flow.Class).MaxAttempts:
+	case it.Row.Attempts < c.cfg.rules(it.Flow.Class).MaxAttempts:
 		it.Kind = window.Suspect
 		it.Watched = true
 	default:
@@ -45,72 +65,66 @@ func (d *driver) watch(h *hold, it *window.Item) {
 	}
 }
 
-// suspecting is true while any relay of this process tries a suspect, since a crash would count against all of them.
-var suspecting atomic.Bool
+// trying reports whether a suspect is in a call, or waits for its settle.
+func (c *crashes) trying() bool { return c.call != nil }
 
-// suspects is the state of a relay's suspects.
-type suspects struct {
-	call  *call     // the call of a suspect, until it is settled
-	since time.Time // when other messages began to wait for it
-	next  time.Time // the earliest time for the next suspect
+// othersWait reports whether other messages must wait, because a suspect is being tried or is about to be.
+func (c *crashes) othersWait() bool {
+	if c.trying() {
+		return c.recent(c.call)
+	}
+	return !c.since.IsZero()
 }
 
-// sendSuspect starts the call of a suspect when no other is under way. It reports whether other messages must
-// wait for that. It disregards calls that are older than a turn, so that slow calls do not stop the relay.
-func (d *driver) sendSuspect() bool {
-	s := &d.suspects
-	recent := func(c *call) bool { return !d.reachedOrSetTimer(c.Began.Add(d.cfg.Turn)) }
-	if s.call != nil {
-		return recent(s.call)
-	}
-	h, q := d.nextSuspect()
-	if q == nil || !d.reachedOrSetTimer(s.next) {
-		s.since = time.Time{}
+// recent reports whether a call is younger than a turn. Nothing waits for older ones, so that slow calls do not stop the relay.
+func (c *crashes) recent(of *call) bool { return !c.reachedOrSetTimer(of.Began.Add(c.cfg.Turn)) }
+
+// reserveTry reserves the process for a suspect, if one waits and the holds have no recent call. If it
+// reports true, the caller must start the suspect's call and pass it to beginTry.
+func (c *crashes) reserveTry(suspectWaits bool, holds []*hold) bool {
+	if !suspectWaits || !c.reachedOrSetTimer(c.next) {
+		c.since = time.Time{}
 		return false
 	}
 	if suspecting.Load() {
-		d.wakeAt(d.now.Add(callWait)) // nothing signals the end of another relay's try
-		s.since = time.Time{}
+		c.wakeAt(c.now.Add(callWait)) // nothing signals the end of another relay's try
+		c.since = time.Time{}
 		return false
 	}
-	if s.since.IsZero() {
-		s.since = d.now
+	if c.since.IsZero() {
+		c.since = c.now
 	}
-	if d.relay.classes.Free() == 0 || slices.ContainsFunc(d.holds, func(h *hold) bool { return slices.ContainsFunc(h.calls, recent) }) {
-		return true
+	if c.classes.Free() == 0 || slices.ContainsFunc(holds, func(h *hold) bool { return slices.ContainsFunc(h.calls, c.recent) }) {
+		return false
 	}
 	taken := suspecting.Swap(true)
 	if taken {
-		return d.sendSuspect() // another relay was quicker
+		return c.reserveTry(suspectWaits, holds) // another relay was quicker
 	}
-	items := q.Take(1)
-	d.relay.observe(Suspected{Message: message(h.lease, items[0])})
-	d.markSuspect(h, items[0])
-	s.call = d.startCall(h, q, items)
-	return recent(s.call)
+	return true
 }
 
-func (d *driver) nextSuspect() (*hold, *window.Queue) {
-	for _, h := range d.holds {
-		for _, q := range h.window.Queues() {
-			if q.Kind == window.Suspect && d.mayTry(h, q) {
-				return h, q
-			}
-		}
-	}
-	return nil, nil
-}
+func (c *crashes) beginTry(of *call) { c.call = of }
 
-// clearSuspect ends a suspect's try if it is among the settled items.
-func (d *driver) clearSuspect(settled []*window.Item) {
-	if c := d.suspects.call; c != nil && slices.Contains(settled, c.items[0]) {
-		d.endSuspectTry()
+// callEnded ends a suspect's try if its call has left nothing to settle.
+func (c *crashes) callEnded(ended *call) {
+	if ended == c.call && ended.items[0].Outcome == window.Waiting {
+		c.endTry()
 	}
 }
 
-// endSuspectTry gives other messages as much time as they have waited, up to a turn.
-func (d *driver) endSuspectTry() {
-	waited := d.now.Sub(d.suspects.since)
-	d.suspects = suspects{next: d.now.Add(min(waited, d.cfg.Turn))}
+// settled ends a suspect's try if it is among the items.
+func (c *crashes) settled(items []*window.Item) {
+	if c.trying() && slices.Contains(items, c.call.items[0]) {
+		c.endTry()
+	}
+}
+
+// endTry gives other messages as much time as they have waited, up to a turn.
+func (c *crashes) endTry() {
+	waited := c.now.Sub(c.since)
+	c.call = nil
+	c.since = time.Time{}
+	c.next = c.now.Add(min(waited, c.cfg.Turn))
 	suspecting.Store(false)
 }

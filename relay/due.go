@@ -26,7 +26,7 @@ func (d *driver) readDue(h *hold, reserved window.Load) {
 	limit := f.prepareLimit()
 	limit.Depth = r.depth
 	d.skipHidden(f, &limit)
-	limit.Shelf = d.shelfToRead(h)
+	limit.Shelf = d.relay.shelves.toRead(h)
 
 	var moved int
 	var more bool
@@ -85,7 +85,7 @@ func (d *driver) adaptDepth(items []*window.Item, settleBegan time.Time) {
 // delayNextDue delays a lane's next read of due messages, if the last one found nothing or had to skip classes.
 func (d *driver) delayNextDue(f *fetch, found int) {
 	l := f.hold.lane
-	took := d.searchTime(f.began)
+	took := min(d.now.Sub(f.began), d.cfg.BreakerMax/searchFactor) // one very slow query delays reads for at most BreakerMax
 	if found == 0 {
 		l.misses++
 		wait := backoff.Ceiling(l.misses, d.cfg.PollMin, d.cfg.PollMax) / 2
@@ -128,7 +128,7 @@ func (d *driver) skipHidden(f *fetch, limit *dialect.Limit) {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Type, b.Type))
 	}
 	for _, what := range slices.SortedFunc(maps.Keys(hidden), byName) {
-		d.noteIfFailing(f.hold, hidden[what].flow.Class, 0)
+		d.turns.noteIfFailing(f.hold, hidden[what].flow.Class, 0)
 		switch {
 		case len(limit.Paused)+len(limit.PausedTypes) == dialect.MaxPaused:
 		case what.Type == "":

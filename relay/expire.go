@@ -49,11 +49,13 @@ func deadlineUnder(g *gate.Gate, it *window.Item) time.Time {
 	return it.Deadline
 }
 
-// expired reports whether a message's deadline has come.
-func (d *driver) expired(it *window.Item) bool {
+// expired reports whether a message's deadline has come. If not, it schedules a step for then.
+func (c *clock) expired(l *loop, it *window.Item) bool {
 	end := deadline(it)
-	return !end.IsZero() && d.reachedOrSetTimer(d.relay.clock.local(end))
+	return !end.IsZero() && l.reachedOrSetTimer(c.local(end))
 }
+
+func (d *driver) expired(it *window.Item) bool { return d.relay.clock.expired(d.loop, it) }
 
 // expire gives a message up, with the expired ones right behind it in its key. The settle then frees the key.
 func (d *driver) expire(h *hold, head *window.Item) {

@@ -229,7 +229,7 @@ func (d *driver) prepare(f *fetch, it *window.Item) {
 	it.Due = f.began.Add(-max(0, it.Row.Overdue))
 	it.Gate = d.relay.gates.Of(it.Row.Topic, it.Row.Type)
 	_, it.Unwanted = f.hidden[it.TopicType()]
-	d.watch(h, it)
+	d.crashes.watch(h, it)
 	d.beginTrail(h, c)
 	h.oneHandler = d.relay.onlyHandles && c.IsHandler() && c.Rules.Only
 	if !c.IsHandler() && h.lane.pins.published(&it.Row) { // for a handler, only the inbox can tell

@@ -27,7 +27,6 @@ type lane struct {
 	dueAt   time.Time                    // the earliest time for the next such read
 	dueLast bool                         // the last read was for due messages
 
-	shelves       []int // the shelves that have messages, the least recently served first
 	pins          pins
 	archiveFailed bool // the last settle could not write to the done table
 }

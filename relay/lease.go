@@ -105,16 +105,16 @@ func (d *driver) finishClaim(h *hold, epoch int64) {
 	h.lease.Epoch = epoch
 	h.leaseState = leaseHeld
 	h.turn.begin(d.now)
-	d.noteRenewal(h, h.claimedAt)
+	h.noteRenewal(h.claimedAt, d.cfg.Lease)
 	d.awaitRulesIfLate(h)
 }
 
 // noteRenewal records a renewal that was requested at began.
-func (d *driver) noteRenewal(h *hold, began time.Time) {
-	expiresAt := began.Add(d.cfg.Lease)
-	if expiresAt.After(h.expiresAt) {
-		h.expiresAt = expiresAt
-		h.renewAt = began.Add(d.cfg.Lease / 3)
+func (l *leaser) noteRenewal(began time.Time, length time.Duration) {
+	expiresAt := began.Add(length)
+	if expiresAt.After(l.expiresAt) {
+		l.expiresAt = expiresAt
+		l.renewAt = began.Add(length / 3)
 	}
 }
 
@@ -164,7 +164,7 @@ func (d *driver) renew(h *hold) {
 		case err != nil, behindSettle:
 			h.renewAt = d.now.Add(d.cfg.Lease / 10)
 		case ok:
-			d.noteRenewal(h, began)
+			h.noteRenewal(began, d.cfg.Lease)
 		default:
 			d.lose(h)
 		}
@@ -196,7 +196,7 @@ func (d *driver) release(h *hold) {
 		d.dropHold(h)
 		h.lane.changed = true
 		if h.missed && !h.lane.inBackoff(d.now) {
-			d.pollNow()
+			d.polls.atOnce()
 		}
 	})
 }

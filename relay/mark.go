@@ -19,7 +19,7 @@ import (
 const marksPerBatch = 16
 
 // markWatched prepares the marks of a call's watched messages. It also marks the next few, whose calls then need no transaction.
-func (d *driver) markWatched(h *hold, q *window.Queue, items []*window.Item) {
+func (c *crashes) markWatched(h *hold, q *window.Queue, items []*window.Item) {
 	needsMark := func(it *window.Item) bool { return it.Watched && it.Kind == window.Retry && !it.Marked() }
 	if !slices.ContainsFunc(items, needsMark) {
 		return
@@ -32,22 +32,22 @@ func (d *driver) markWatched(h *hold, q *window.Queue, items []*window.Item) {
 		}
 	}
 	if !q.Flow.Single() { // otherwise the next calls may not come soon
-		for _, it := range q.Upcoming(items, d.relay.batch.Rows/marksPerBatch, needsMark) {
+		for _, it := range q.Upcoming(items, c.markAhead, needsMark) {
 			m.add(it, withReason(it, frozen.BegunText))
 		}
 	}
-	d.attach(h, m)
+	c.attach(h, m)
 }
 
 // markSuspect prepares the mark of a suspect. It spends an attempt.
-func (d *driver) markSuspect(h *hold, it *window.Item) {
-	rules := d.cfg.rules(it.Flow.Class)
+func (c *crashes) markSuspect(h *hold, it *window.Item) {
+	rules := c.cfg.rules(it.Flow.Class)
 	f := withReason(it, frozen.CrashedText)
 	f.Attempts++
-	f.Delay = d.relay.dice.Retry(f.Attempts, rules.RetryMin, rules.RetryMax)
+	f.Delay = c.dice.Retry(f.Attempts, rules.RetryMin, rules.RetryMax)
 	var m marking
 	m.add(it, f)
-	d.attach(h, m)
+	c.attach(h, m)
 }
 
 // A marking is the marks that one transaction stores.
@@ -62,14 +62,14 @@ func (m *marking) add(it *window.Item, mark dialect.Failure) {
 }
 
 // attach gives each item of a marking the function that stores it. A wait in sync.Once would stop the virtual time of tests.
-func (d *driver) attach(h *hold, m marking) {
+func (c *crashes) attach(h *hold, m marking) {
 	var begun atomic.Bool
 	var err error
 	done := make(chan struct{})
 	store := func() error {
 		first := !begun.Swap(true)
 		if first {
-			err = d.relay.storeMarks(h.publishing, h.lease, m.marks)
+			err = c.store(h.publishing, h.lease, m.marks)
 			close(done)
 		}
 		<-done

@@ -23,7 +23,7 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 		d.lose(h)
 	}
 	d.noteQuota(c, errs)
-	d.noteBatch(c, errs[0])
+	d.batches.noteBatch(c, errs[0])
 	w := &h.window
 	early := passedEarly(c.items, errs)
 	for i, it := range c.items {
@@ -40,7 +40,7 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 		}
 	}
 	if shouldSplit(errs[0]) {
-		d.split(c, errs[0])
+		d.batches.split(c, errs[0])
 	} else {
 		for _, i := range failed {
 			d.fail(h, c, c.items[i], errs[i])
@@ -49,18 +49,16 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 	for _, it := range c.items {
 		w.Return(it)
 	}
-	if c == d.suspects.call && c.items[0].Outcome == window.Waiting { // no settle will end the try
-		d.endSuspectTry()
-	}
+	d.crashes.callEnded(c)
 	c.End(d.now)
 	h.calls = without(h.calls, c)
 	h.active = d.now
-	d.answered = d.now
+	d.turns.answered = d.now
 	if w.Waiting == 0 {
 		h.reader.keysFreed()
 	}
 	if !c.Flow.Class.Failing(d.now) { // otherwise let other relays find new messages first
-		d.pollSoon()
+		d.polls.soon()
 	}
 }
 
@@ -105,7 +103,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 		f.Class.Answered(d.now)
 		d.spendAttempt(h, it, err)
 	}
-	d.noteIfFailing(h, f.Class, it.Delay)
+	d.turns.noteIfFailing(h, f.Class, it.Delay)
 }
 
 // failedBefore reports whether a message was parked because a try of its own had failed.
@@ -138,7 +136,7 @@ func (d *driver) spendAttempt(h *hold, it *window.Item, err error) {
 // park schedules a retry of a message. It is due by its deadline, so that it frees its key then.
 func (d *driver) park(h *hold, it *window.Item, err error, delay time.Duration) {
 	if !untried(err) {
-		delay = max(delay, d.pacedDelay(it))
+		delay = max(delay, d.pacer.pacedDelay(it))
 	}
 	if end := deadline(it); !end.IsZero() {
 		delay = max(0, min(delay, d.relay.clock.local(end).Sub(d.now)))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/relay/internal/gate"
@@ -12,83 +13,96 @@ import (
 
 // This file gets the tokens of a pace. All relays book them from one schedule in the database.
 
+// pacer counts and books the tokens of a relay's paces.
+type pacer struct {
+	*loop
+	gates *gate.Set
+	clock *clock
+	dice  backoff.Dice
+	book  func(ctx context.Context, shelf int, length time.Duration) (at time.Time, ok bool, err error)
+}
+
 // countTokens brings each pace up to date: the tokens that it has, and the messages that wait for them.
-func (d *driver) countTokens() {
-	paces := d.relay.gates.Paces()
+func (p *pacer) countTokens(holds []*hold) {
+	paces := p.gates.Paces()
 	if len(paces) == 0 {
 		return
 	}
-	for _, p := range paces {
-		p.Step(d.reachedOrSetTimer)
+	for _, pace := range paces {
+		pace.Step(p.reachedOrSetTimer)
 	}
 	// A promise lapses after tokenWait, so that messages that cannot get a call do not hold up the others of their pace.
-	for _, h := range d.holds {
-		d.promiseUnshelved(h)
+	for _, h := range holds {
+		p.promiseUnshelved(h)
 		for _, q := range h.window.Queues() {
-			d.promiseQueued(q)
+			p.promiseQueued(q)
 		}
 	}
 }
 
 // promiseUnshelved keeps tokens for the messages that are between their shelf and the window.
-func (d *driver) promiseUnshelved(h *hold) {
+func (p *pacer) promiseUnshelved(h *hold) {
 	last := &h.unshelver.last
-	p := d.relay.gates.Pace(last.shelf)
+	pace := p.gates.Pace(last.shelf)
 	underWay := h.unshelver.state != unshelveIdle || h.reader.state == readingDue
-	if p != nil && underWay && !d.reachedOrSetTimer(last.began.Add(tokenWait)) {
-		p.Promised += last.rows
+	if pace != nil && underWay && !p.reachedOrSetTimer(last.began.Add(tokenWait)) {
+		pace.Promised += last.rows
 	}
 }
 
 // promiseQueued asks for tokens for a queue's messages. If those are retries, it keeps the tokens for them.
-func (d *driver) promiseQueued(q *window.Queue) {
+func (p *pacer) promiseQueued(q *window.Queue) {
 	if q.Len() == 0 {
 		return
 	}
-	for _, p := range q.Gate.Paces() {
-		p.Wanted = true
-		if q.Kind == window.Retry && !d.reachedOrSetTimer(q.Front().Read.Add(tokenWait)) {
-			p.Promised += q.Len()
+	for _, pace := range q.Gate.Paces() {
+		pace.Wanted = true
+		if q.Kind == window.Retry && !p.reachedOrSetTimer(q.Front().Read.Add(tokenWait)) {
+			pace.Promised += q.Len()
 		}
 	}
 }
 
 // bookTokens starts a booking for each pace that is short of tokens.
-func (d *driver) bookTokens() {
-	for _, p := range d.relay.gates.Paces() {
-		if p.Short() && !d.stopped() && d.reachedOrSetTimer(p.BookAt) {
-			d.bookLot(p)
+func (p *pacer) bookTokens() {
+	for _, pace := range p.gates.Paces() {
+		if pace.Short() && !p.stopped() && p.reachedOrSetTimer(pace.BookAt) {
+			p.bookLot(pace)
 		}
 	}
 }
 
-func (d *driver) bookLot(p *gate.Pace) {
-	r := d.relay
-	length := p.Book()
+func (p *pacer) bookLot(pace *gate.Pace) {
+	length := pace.Book()
 	var at time.Time
 	var ok bool
-	d.query(d.stop, "pace", func(ctx context.Context) (err error) {
-		err = r.syncClock(ctx)
-		if err == nil {
-			at, ok, err = control.Book(ctx, r.controller, r.db, p.Shelf, length, r.clock.now)
-		}
+	p.query(p.stop, "pace", func(ctx context.Context) (err error) {
+		at, ok, err = p.book(ctx, pace.Shelf, length)
 		return err
 	}, func(err error) {
 		switch {
 		case err != nil:
-			p.Booked(d.now.Add(maxShortWait), false)
+			pace.Booked(p.now.Add(maxShortWait), false)
 		case ok:
-			p.Booked(r.clock.localLate(at), true)
+			pace.Booked(p.clock.localLate(at), true)
 		default: // a random delay decides which relay gets the next lot
-			p.Booked(r.clock.local(at).Add(r.dice(callWait)), false)
+			pace.Booked(p.clock.local(at).Add(p.dice(callWait)), false)
 		}
 	})
 }
 
+// book calls [control.Book] with the database's time.
+func (r *Relay) book(ctx context.Context, shelf int, length time.Duration) (at time.Time, ok bool, err error) {
+	if err := r.syncClock(ctx); err != nil {
+		return time.Time{}, false, err
+	}
+	return control.Book(ctx, r.controller, r.db, shelf, length, r.clock.now)
+}
+
 // pacedDelay returns the least delay after a failure: until the pace's next try is over. A message that came due
 // sooner would be shelved, and an outage would then look like a backlog.
-func (d *driver) pacedDelay(it *window.Item) time.Duration {
-	return min(2*it.Gate.Interval(), d.cfg.rules(it.Flow.Class).RetryMax)
+func (p *pacer) pacedDelay(it *window.Item) time.Duration {
+	return min(2*it.Gate.Interval(), p.cfg.rules(it.Flow.Class).RetryMax)
 }
 
 // paceEntry keeps a paced call's n tokens on the books while it waits for its handler's turn. Call done when the call has ended.

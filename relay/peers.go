@@ -15,18 +15,15 @@ type peers struct {
 	readAt time.Time // the earliest time to read the list again
 }
 
-// alone reports whether the list of running relays had no other when it was last read.
-func (d *driver) alone() bool { return d.relay.peers.none }
-
 // peersMatter reports whether the relay would leave a lane to another, if there is one.
 func (d *driver) peersMatter() bool {
 	for _, h := range d.holds {
-		if d.failsIn(h) || d.behindForTurn(h) {
+		if d.turns.failsIn(h) || d.turns.behindForTurn(h) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(d.polls.offers, func(c dialect.Candidate) bool {
-		return d.leavesToOthers(&d.relay.lanes[c.Lane])
+		return d.turns.leavesToOthers(&d.relay.lanes[c.Lane])
 	})
 }
 

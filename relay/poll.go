@@ -8,76 +8,32 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// poller is the state of the search for work.
-type poller struct {
-	next      time.Time     // when the next poll is due
-	notBefore time.Time     // only a wake-up starts a poll before this time
-	interval  time.Duration // the wait that will follow the next poll
-	immediate bool          // the next poll starts at once
-	running   bool
-	last      time.Time // when the last poll began
-	disproved int64     // the last result of Floors.Disproved
-	// offers are the free lanes with work, least recently served first.
-	offers []dialect.Candidate
-	// clean is true if the relay has been idle since before the last poll. checked is true if
-	// Relay.Empty has been called since that poll, for Config.UntilEmpty.
-	clean, checked bool
-}
-
-// After a slow poll, an idle relay waits at least searchFactor times its duration, up to maxShortWait, so
-// that it does not load a busy server. A relay with traffic does not, or a distant server would multiply its latency.
-const (
-	slowPoll     = 5 * time.Millisecond
-	searchFactor = 10
-)
-
-// pollNow makes the next poll start at once.
-func (d *driver) pollNow() {
-	d.polls.immediate = true
-	d.pollSoon()
-}
-
-// pollSoon brings the next poll forward, since activity suggests that more work is coming.
-func (d *driver) pollSoon() {
-	p := &d.polls
-	p.interval = d.cfg.PollMin
-	p.clean = false
-	if soon := d.now.Add(p.interval); soon.Before(p.next) && !d.isDrain() {
-		p.next = soon
-	}
-}
-
-// searchTime returns how long a search of one lane took, as the basis of a delay. The result is
-// capped, so that one very slow query delays reads for at most Config.BreakerMax.
-func (d *driver) searchTime(began time.Time) time.Duration {
-	return min(d.now.Sub(began), d.cfg.BreakerMax/searchFactor)
-}
+// This file runs a poll, and takes its result. poller.go decides when.
 
 // poll starts a poll when one is due, and claims the lanes that earlier polls have found.
 func (d *driver) poll() {
 	p := &d.polls
 	if d.ending {
-		if !p.running && slices.ContainsFunc(d.holds, (*hold).awaitsRules) {
+		if !p.underWay && slices.ContainsFunc(d.holds, (*hold).awaitsRules) {
 			d.startPoll()
 		}
 		return
 	}
 	d.claimOffers()
 	if d.saturated() {
-		p.notBefore = p.last.Add(min(d.cfg.PollMax, maxShortWait))
+		p.slowDown()
 	}
 	if n := d.relay.floors.Disproved(); n != p.disproved {
 		p.disproved = n
-		d.pollNow()
+		p.atOnce()
 	}
 	d.endIfDone()
-	if !d.pollDue() {
+	if !p.due() {
 		return
 	}
-	d.scheduleNextPoll()
+	p.scheduleNext()
 
-	polledLately := d.now.Sub(p.last) < min(10*d.cfg.PollMin, d.cfg.PollMax/2)
-	if !polledLately || !d.holdsAll() {
+	if !p.recent() || !d.holdsAll() {
 		d.startPoll()
 		return
 	}
@@ -86,26 +42,6 @@ func (d *driver) poll() {
 	}
 	d.read()
 	d.wakeAt(p.next)
-}
-
-func (d *driver) pollDue() bool {
-	p := &d.polls
-	if d.ending || p.running {
-		return false
-	}
-	return p.immediate || d.reachedOrSetTimer(p.next) && d.reachedOrSetTimer(p.notBefore)
-}
-
-// scheduleNextPoll sets the time of the poll after this one, and doubles the interval.
-func (d *driver) scheduleNextPoll() {
-	p := &d.polls
-	wait := d.relay.dice.Jitter(p.interval)
-	if d.isDrain() {
-		wait = max(wait, d.cfg.PollMax/2) // the caller of Drain reports new work
-	}
-	p.next = d.now.Add(wait)
-	p.immediate = false
-	p.interval = min(2*p.interval, d.cfg.PollMax)
 }
 
 // saturated reports whether every worker has a lane with more messages than it could read, so that a poll would
@@ -130,17 +66,13 @@ func (d *driver) holdsAll() bool {
 
 func (d *driver) startPoll() {
 	r := d.relay
-	p := &d.polls
 	began := d.now
-	p.running = true
-	p.last = began
-	p.clean = d.idle()
-	p.checked = false
+	d.polls.begin(d.idle())
 	for i := range r.lanes {
 		r.lanes[i].changed = false
 	}
 	floors := r.floors.ForPoll()
-	plan := d.planSurvey()
+	plan := r.shelves.plan(d.now, len(r.controls.rules) > 0, d.polls.mayBeLast())
 	rules := &rulesRead{State: r.controls.state(), readable: r.controls.readable, plan: plan}
 	var found []dialect.Candidate
 	d.query(d.stop, "poll", func(ctx context.Context) (err error) {
@@ -160,16 +92,10 @@ func (d *driver) startPoll() {
 // finishPoll takes the result of a poll.
 func (d *driver) finishPoll(began time.Time, found []dialect.Candidate, rules *rulesRead, err error) {
 	p := &d.polls
-	p.running = false
 	if err != nil {
 		found = nil
 	}
-	took := d.now.Sub(began)
-	if took >= slowPoll && len(found) == 0 && len(d.holds) == 0 {
-		p.notBefore = d.now.Add(min(searchFactor*took, maxShortWait))
-	}
-
-	p.offers = p.offers[:0]
+	p.end(began, len(found) == 0 && len(d.holds) == 0)
 	for _, c := range found {
 		claimable := d.noteCandidate(c)
 		if claimable {
@@ -199,7 +125,7 @@ func (d *driver) noteCandidate(c dialect.Candidate) bool {
 	stale := l.changed
 	switch {
 	case h == nil && stale:
-		d.pollNow()
+		d.polls.atOnce()
 	case h == nil:
 		if l.freeSince.IsZero() || l.freeEpoch != c.Epoch {
 			l.freeSince = d.now
@@ -213,11 +139,29 @@ func (d *driver) noteCandidate(c dialect.Candidate) bool {
 		h.missed = true
 	default:
 		h.reader.polled(c)
-		if c.Due && d.failsIn(h) {
+		if c.Due && d.turns.failsIn(h) {
 			h.active = d.now // keep the lane: after a release, the next poll would find it again
 		}
 	}
 	return false
+}
+
+// offerShelved adds a free lane to the poll's offers, unless they have it or the relay holds it.
+func (d *driver) offerShelved(c dialect.Candidate) {
+	p := &d.polls
+	if d.relay.lanes[c.Lane].hold != nil || p.offered(c.Lane) {
+		return
+	}
+	c.Due = true
+	claimable := d.noteCandidate(c)
+	if !claimable {
+		return
+	}
+	if d.relay.shelves.offerFirst {
+		p.offers = slices.Insert(p.offers, 0, c)
+	} else {
+		p.offers = append(p.offers, c)
+	}
 }
 
 // idle reports whether no lane has anything under way.
@@ -229,7 +173,7 @@ func (d *driver) idle() bool {
 func (d *driver) endIfDone() {
 	r := d.relay
 	p := &d.polls
-	pollPending := p.running || p.immediate
+	pollPending := p.underWay || p.immediate
 	if !d.endsWhenEmpty() || pollPending || !d.idle() {
 		return
 	}

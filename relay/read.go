@@ -64,7 +64,7 @@ func (d *driver) shouldRead(h *hold) bool {
 		return false
 	case !d.reachedOrSetTimer(h.lane.backoffUntil): // its last read has failed
 		return false
-	case d.turnOver(h):
+	case d.turns.over(h):
 		// The lane goes to another relay once its calls have ended. It reads on until then, so that a slow call delays only its own keys.
 		return len(h.calls) > 0 && !d.ending
 	default:
@@ -78,7 +78,7 @@ func (d *driver) wantsReady(h *hold) bool {
 	if h.reader.hadRows() && d.awaitsProbe() { // further messages would only be parked
 		return false
 	}
-	return h.reader.ready.wanted() && !d.worksThrough(h) && d.reachedOrSetTimer(h.reader.readyAt)
+	return h.reader.ready.wanted() && !d.turns.worksThrough(h) && d.reachedOrSetTimer(h.reader.readyAt)
 }
 
 // wantsDue is like wantsReady for due messages. A read that found nothing, or skipped classes, delays the next.
@@ -216,7 +216,7 @@ func (d *driver) reclaim(share window.Load) {
 			continue
 		}
 		most := share.Part(2)
-		if d.worksThrough(h) {
+		if d.turns.worksThrough(h) {
 			most = share
 		}
 		trimmed := h.trim(most, window.Ready, window.Retry, window.Suspect)

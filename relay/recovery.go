@@ -63,7 +63,7 @@ func (d *driver) readRetriesNow() {
 		l.misses = 0
 		l.dueAt = time.Time{}
 	}
-	d.pollNow()
+	d.polls.atOnce()
 }
 
 // watchBroker tells the driver when an unreachable broker is back. A broker

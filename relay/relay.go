@@ -136,6 +136,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 		destination = destinations.Destination
 		r.gates = gate.New(destination)
 	}
+	r.shelves = shelves{gates: r.gates, byLane: make([][]int, lanes)}
 	r.classes = class.New(class.Config{Calls: calls, Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Destination: destination, Report: r.reportBreaker})
 	return r, nil
 }
@@ -243,9 +244,20 @@ func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough 
 	defer beside.Wait()
 	defer stopSide()
 	beside.Go(func() { upkeep(side) })
-	d := &driver{relay: r, cfg: &r.cfg, stop: ctx, publish: publish, work: work, enough: enough, results: make(chan func(), 64)}
+	d := newDriver(r, &loop{cfg: &r.cfg, stop: ctx, publish: publish, work: work, enough: enough, results: make(chan func(), 64), operate: r.operate})
 	d.run() //nolint:contextcheck // it holds its contexts
 	return d.refusal
+}
+
+// operate runs a database operation with a timeout of one lease. It reports a failure to the observer.
+func (r *Relay) operate(ctx context.Context, op string, do func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Lease)
+	defer cancel()
+	err := r.connected(ctx, do)
+	if err != nil {
+		r.erred(ctx, op, err)
+	}
+	return err
 }
 
 // connected calls do, but first waits while too many database operations are under way. That keeps many lanes from

@@ -84,12 +84,15 @@ func (d *driver) applyRules(read *rulesRead) {
 	d.relay.controls.handlers = read.Handlers
 	if read.changed {
 		d.follow(read.Rules)
-		d.relay.shelves.current = false // a pause may have ended since the survey was planned
+		d.relay.shelves.outdate() // a pause may have ended since the survey was planned
 	}
 	if read.surveyed {
-		d.applySurvey(read.shelves)
+		free := d.relay.shelves.applySurvey(d.now, read.shelves)
+		for _, c := range free {
+			d.offerShelved(c)
+		}
 	} else if read.plan != nil {
-		d.relay.shelves.current = false
+		d.relay.shelves.outdate()
 	}
 }
 
@@ -98,7 +101,7 @@ func (d *driver) applyRules(read *rulesRead) {
 func (d *driver) awaitRulesIfLate(h *hold) {
 	if c := &d.relay.controls; c.readable && d.now.Sub(c.polled) > control.ClaimWithin {
 		h.awaitRules(d.now)
-		d.pollNow()
+		d.polls.atOnce()
 	}
 }
 
@@ -154,7 +157,7 @@ func (d *driver) followFullPause(h *hold) {
 	// A read from before the pause would skip what has left the window.
 	if h.phase == phasePaused && len(h.calls) > 0 && !h.reader.running() {
 		h.reopen()
-		d.pollNow()
+		d.polls.atOnce()
 	}
 }
 
@@ -163,7 +166,7 @@ func (d *driver) endPauses() {
 	r := d.relay
 	if end := r.gates.NextEnd(); !end.IsZero() && d.reachedOrSetTimer(r.clock.local(end)) {
 		d.follow(r.controls.rules)
-		r.shelves.current = false
-		d.pollNow()
+		r.shelves.outdate()
+		d.polls.atOnce()
 	}
 }

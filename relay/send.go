@@ -29,7 +29,7 @@ func (d *driver) send() {
 		for i := 0; i < len(h.window.Queues()); i++ { // an outcome may add a queue
 			q := h.window.Queues()[i]
 			d.moveAside(h, q)
-			d.refillBatch(h, q)
+			d.batches.refillBatch(h, q)
 		}
 		h.prune()
 		if h.window.Waiting < waiting {
@@ -51,8 +51,8 @@ func (d *driver) beginSweeps() {
 
 // startCalls starts calls until all are in use, or no message may go.
 func (d *driver) startCalls() {
-	othersWait := d.sendSuspect()
-	if othersWait {
+	d.sendSuspect()
+	if d.crashes.othersWait() {
 		return
 	}
 	for d.relay.classes.Free() > 0 {
@@ -66,6 +66,34 @@ func (d *driver) startCalls() {
 			d.startCall(h, q, items)
 		}
 	}
+}
+
+// sendSuspect starts the call of a suspect when no other is under way.
+func (d *driver) sendSuspect() {
+	if d.crashes.trying() {
+		return
+	}
+	h, q := d.nextSuspect()
+	reserved := d.crashes.reserveTry(q != nil, d.holds)
+	if !reserved {
+		return
+	}
+	items := q.Take(1)
+	d.relay.observe(Suspected{Message: message(h.lease, items[0])})
+	d.crashes.markSuspect(h, items[0])
+	c := d.startCall(h, q, items)
+	d.crashes.beginTry(c)
+}
+
+func (d *driver) nextSuspect() (*hold, *window.Queue) {
+	for _, h := range d.holds {
+		for _, q := range h.window.Queues() {
+			if q.Kind == window.Suspect && d.mayTry(h, q) {
+				return h, q
+			}
+		}
+	}
+	return nil, nil
 }
 
 // nextQueue returns the queue that gets the next call, or nil. Lanes and their queues take
@@ -83,7 +111,7 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 				return h, q
 			}
 			// A lane that has had its turn gets only the calls that no other lane of the flow can use.
-			if next == nil || q.Flow == next.Flow && d.overtime(h) < d.overtime(lane) {
+			if next == nil || q.Flow == next.Flow && d.turns.overtime(h) < d.turns.overtime(lane) {
 				lane = h
 				next = q
 			}
@@ -97,7 +125,7 @@ func (d *driver) mayStart(h *hold, q *window.Queue) bool {
 	if q.Kind == window.Suspect || q.Kind == window.Unsent { // a suspect goes alone, and an unsent message fails without a call
 		return false
 	}
-	return d.mayTry(h, q) && d.flowHasRoom(h, q) && !d.awaitsBatch(h, q)
+	return d.mayTry(h, q) && d.flowHasRoom(h, q) && !d.batches.awaitsBatch(h, q)
 }
 
 // mayTry reports whether the first message of a queue may be tried now, if there is a call for it.
@@ -111,12 +139,12 @@ func (d *driver) mayTry(h *hold, q *window.Queue) bool {
 		return false
 	case q.Gate.Allows(it.Parked()) <= 0: // an operator has paused it, or its rate limit has no token
 		return false
-	case it.Watched && d.suspects.call != nil: // it was near an earlier crash too, and the suspect would get the blame for another
+	case it.Watched && d.crashes.trying(): // it was near an earlier crash too, and the suspect would get the blame for another
 		return false
 	case h.closed(): // the lane is about to be released
 		return false
 	default: // a lane that was behind or failing for Config.Turn lets its calls end, so that another relay can take it
-		return d.turnAllowsCall(h, q.Flow.Class)
+		return d.turns.allowsCall(h, q.Flow.Class)
 	}
 }
 
@@ -181,7 +209,7 @@ func (d *driver) take(h *hold, q *window.Queue) []*window.Item {
 	most := min(d.cfg.PublishSize, allowed)
 	switch {
 	case q.Flow.Class.IsHandler():
-		return d.takeBatch(h, q, allowed)
+		return d.batches.takeBatch(h, q, allowed)
 	case q.Flow.Single(): // it is likely to fail or hang, and must not take others with it
 		return q.Take(1)
 	case r.serial != nil && r.serial.OneByOne(q.Topic):

@@ -43,7 +43,7 @@ func (d *driver) settle() {
 
 // mustSettleNow reports whether a lane's outcomes cannot wait for a round.
 func (d *driver) mustSettleNow(h *hold) bool {
-	if h.lost() || d.suspects.call != nil { // a suspect may end the process
+	if h.lost() || d.crashes.trying() { // a suspect may end the process
 		return true
 	}
 	if h.window.Stalled {
@@ -55,7 +55,7 @@ func (d *driver) mustSettleNow(h *hold) bool {
 	if h.window.Waiting == 0 && (readWaits || releaseWaits) {
 		return true
 	}
-	if d.worksThrough(h) && !d.outOfBudget {
+	if d.turns.worksThrough(h) && !d.outOfBudget {
 		return false
 	}
 	// Some calls have not ended. Wait a little for them, so that one settle serves all.
@@ -145,7 +145,7 @@ func (d *driver) finishSettle(h *hold, items []*window.Item, s *settler) {
 		h.unsettled += accepted(items) - accepted(s.stored)
 		d.lose(h)
 	} else if !s.renewed.IsZero() {
-		d.noteRenewal(h, s.renewed)
+		h.noteRenewal(s.renewed, d.cfg.Lease)
 	}
 	for _, it := range s.stored {
 		d.noteStored(h, it)
@@ -160,7 +160,7 @@ func (d *driver) finishSettle(h *hold, items []*window.Item, s *settler) {
 			d.relay.observe(Pinned{Message: message(h.lease, unit[0]), Published: unit[0].Outcome == window.Accepted, Err: s.refusal})
 		}
 	}
-	d.clearSuspect(items)
+	d.crashes.settled(items)
 	d.adaptDepth(items, s.began)
 	h.window.Settled()
 	h.prune()
@@ -185,7 +185,7 @@ func (d *driver) noteStored(h *hold, it *window.Item) {
 	}
 	switch {
 	case it.Outcome == window.Shelved:
-		d.noteShelf(h.lane, it.Shelf)
+		r.shelves.note(h.lease.Lane, it.Shelf)
 	case it.Parked() && it.Row.KeyHash.Valid && it.Outcome != window.Failed:
 		h.reader.due.signal() // the key's next held message may be due now
 	}

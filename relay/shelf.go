@@ -3,7 +3,6 @@ package relay
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/control"
@@ -108,7 +107,7 @@ func (d *driver) unshelveLane(h *hold) {
 	if h.closed() || d.ending {
 		return // the lane's next owner goes on
 	}
-	for _, shelf := range h.lane.shelves {
+	for _, shelf := range d.relay.shelves.byLane[h.lease.Lane] {
 		if d.relay.gates.Closed(shelf) {
 			continue
 		}
@@ -119,7 +118,7 @@ func (d *driver) unshelveLane(h *hold) {
 			u.stock = max(u.stock, stockPaced)
 			pace.Wanted = true // so the relay books tokens
 		}
-		n := d.unshelveSize(h, pace)
+		n := u.unshelveSize(d.loop, pace, d.relay.batch.Rows)
 		if n == 0 || !d.mayUnshelve(h) || d.readsInPlace(h, shelf) {
 			continue
 		}
@@ -130,24 +129,10 @@ func (d *driver) unshelveLane(h *hold) {
 	}
 }
 
-// shelfToRead returns a shelf whose messages a read may take without their being unshelved, since its rule has ended.
-func (d *driver) shelfToRead(h *hold) (none sql.Null[int]) {
-	if len(h.lane.hidden) > 0 {
-		return none
-	}
-	gates := d.relay.gates
-	for _, shelf := range h.lane.shelves {
-		if !gates.Closed(shelf) && gates.Pace(shelf) == nil {
-			return sql.Null[int]{V: shelf, Valid: true}
-		}
-	}
-	return none
-}
-
 // readsInPlace reports whether the lane is about to read a shelf, which then needs no unshelving. Reads take
 // its messages last, so a batch is still unshelved once a second.
 func (d *driver) readsInPlace(h *hold, shelf int) bool {
-	read := d.shelfToRead(h)
+	read := d.relay.shelves.toRead(h)
 	willRead := h.reader.due.hasBacklog() || d.wantsDue(h)
 	if !read.Valid || read.V != shelf || !willRead {
 		return false
@@ -157,21 +142,20 @@ func (d *driver) readsInPlace(h *hold, shelf int) bool {
 }
 
 // unshelveSize returns how many messages to take off a shelf: a batch, or as many as its pace has spare tokens.
-func (d *driver) unshelveSize(h *hold, pace *gate.Pace) int {
-	batch := d.relay.batch.Rows
+func (u *unshelver) unshelveSize(l *loop, pace *gate.Pace, batch int) int {
 	if pace == nil {
 		return batch
 	}
-	return min(batch, max(pace.Spare(), d.likelyExpired(h, pace)))
+	return min(batch, max(pace.Spare(), u.likelyExpired(l, pace)))
 }
 
 // likelyExpired returns how many messages to take off a paced shelf without tokens, since expired ones need none.
-func (d *driver) likelyExpired(h *hold, p *gate.Pace) int {
-	last := &h.unshelver.last
+func (u *unshelver) likelyExpired(l *loop, p *gate.Pace) int {
+	last := &u.last
 	if last.shelf == p.Shelf && last.expired > 0 {
 		return 2 * last.expired // while the lane's messages expire, it takes twice as many each time
 	}
-	if p.Expired.After(last.began) && d.reachedOrSetTimer(last.began.Add(tokenWait)) {
+	if p.Expired.After(last.began) && l.reachedOrSetTimer(last.began.Add(tokenWait)) {
 		return 1 // messages of other lanes expire, so it checks once a second
 	}
 	return 0
@@ -186,7 +170,7 @@ func (d *driver) mayUnshelve(h *hold) bool {
 		return false
 	case h.unshelver.state != unshelveIdle, h.reader.running(): // the last messages may not be in the window yet
 		return false
-	case d.turnOver(h): // it is about to be handed to another relay
+	case d.turns.over(h): // it is about to be handed to another relay
 		return false
 	case !d.reachedOrSetTimer(h.lane.backoffUntil): // its last read has failed
 		return false
@@ -225,10 +209,7 @@ func (d *driver) unshelve(h *hold, shelf, n int) {
 			h.readUnshelved(d.now)
 			h.active = d.now
 		}
-		h.lane.shelves = without(h.lane.shelves, shelf)
-		if more { // the lane's shelves take turns
-			h.lane.shelves = append(h.lane.shelves, shelf)
-		}
+		r.shelves.served(h.lease.Lane, shelf, more)
 	})
 }
 

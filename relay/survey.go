@@ -2,12 +2,14 @@ package relay
 
 import (
 	"context"
+	"database/sql"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/relay/internal/gate"
 )
 
 // This file finds the lanes that have shelved messages. A poll cannot see those, since they are
@@ -15,6 +17,9 @@ import (
 
 // shelves is what a relay knows about all lanes' shelves.
 type shelves struct {
+	gates  *gate.Set
+	byLane [][]int // the shelves that have messages, the least recently served first
+
 	current    bool        // a survey has begun since the start, the last end of a pause and the last failure
 	surveyAt   time.Time   // the earliest time for the next survey
 	offerFirst bool        // the last survey's lanes were offered before the poll's
@@ -26,29 +31,52 @@ type shelves struct {
 // knows. Nothing signals the end of that, so a caller of [Relay.Drain] should call it again about every second meanwhile.
 func (r *Relay) Shelved() bool { return r.shelves.some.Load() || r.controls.allPaused.Load() }
 
-// noteShelf records that a lane has a message on a shelf.
-func (d *driver) noteShelf(l *lane, shelf int) {
-	if !slices.Contains(l.shelves, shelf) {
-		l.shelves = append(l.shelves, shelf)
+// note records that a lane has a message on a shelf.
+func (s *shelves) note(lane, shelf int) {
+	if !slices.Contains(s.byLane[lane], shelf) {
+		s.byLane[lane] = append(s.byLane[lane], shelf)
 	}
-	d.relay.shelves.some.Store(true)
-	if !d.relay.gates.Closed(shelf) {
-		d.relay.shelves.open.Store(true)
+	s.some.Store(true)
+	if !s.gates.Closed(shelf) {
+		s.open.Store(true)
 	}
 }
 
+// served records that a lane has taken messages off a shelf. If that has more, it goes last.
+func (s *shelves) served(lane, shelf int, more bool) {
+	s.byLane[lane] = without(s.byLane[lane], shelf)
+	if more {
+		s.byLane[lane] = append(s.byLane[lane], shelf)
+	}
+}
+
+// toRead returns a shelf whose messages a read may take without their being unshelved, since its rule has ended.
+func (s *shelves) toRead(h *hold) (none sql.Null[int]) {
+	if len(h.lane.hidden) > 0 {
+		return none
+	}
+	for _, shelf := range s.byLane[h.lease.Lane] {
+		if !s.gates.Closed(shelf) && s.gates.Pace(shelf) == nil {
+			return sql.Null[int]{V: shelf, Valid: true}
+		}
+	}
+	return none
+}
+
+// outdate asks for a survey after the next poll.
+func (s *shelves) outdate() { s.current = false }
+
 // surveyDue reports whether the next poll should read the shelves.
-func (d *driver) surveyDue() bool {
-	s := &d.relay.shelves
+func (s *shelves) surveyDue(now time.Time, anyRules, lastPoll bool) bool {
 	switch {
 	case !s.current:
 		return true
-	case len(d.relay.controls.rules) == 0 && !s.some.Load():
+	case !anyRules && !s.some.Load():
 		return false
-	case d.endsWhenEmpty() && d.polls.clean: // this poll may be the last
+	case lastPoll:
 		return true
 	default:
-		return !d.now.Before(s.surveyAt)
+		return !now.Before(s.surveyAt)
 	}
 }
 
@@ -72,13 +100,13 @@ func planUnder(rules []control.Rule, now time.Time) *shelfSet {
 	})
 }
 
-// planSurvey chooses the shelves for the next poll to read, or returns nil. It leaves out closed shelves.
-func (d *driver) planSurvey() *shelfSet {
-	if !d.surveyDue() {
+// plan chooses the shelves for the next poll to read, or returns nil. It leaves out closed shelves.
+func (s *shelves) plan(now time.Time, anyRules, lastPoll bool) *shelfSet {
+	if !s.surveyDue(now, anyRules, lastPoll) {
 		return nil
 	}
-	d.relay.shelves.current = true
-	return shelvesWhere(func(shelf int) bool { return !d.relay.gates.Closed(shelf) })
+	s.current = true
+	return shelvesWhere(func(shelf int) bool { return !s.gates.Closed(shelf) })
 }
 
 // survey reads the planned shelves. It also deletes the rules that nothing needs any more.
@@ -104,14 +132,12 @@ func (r *Relay) survey(ctx context.Context, rules []control.Rule, plan *shelfSet
 	return found, nil
 }
 
-// applySurvey takes the result of a survey, and offers the free lanes that have messages on an open shelf.
-func (d *driver) applySurvey(found []dialect.LaneShelf) {
-	r := d.relay
-	s := &r.shelves
-	found = slices.DeleteFunc(found, func(f dialect.LaneShelf) bool { return f.Lane >= len(r.lanes) })
-	for i := range r.lanes {
+// applySurvey takes the result of a survey, and returns the free lanes that have messages on an open shelf.
+func (s *shelves) applySurvey(now time.Time, found []dialect.LaneShelf) (free []dialect.Candidate) {
+	found = slices.DeleteFunc(found, func(f dialect.LaneShelf) bool { return f.Lane >= len(s.byLane) })
+	for i := range s.byLane {
 		// Keep the order of the rest, since a lane's shelves take turns.
-		r.lanes[i].shelves = slices.DeleteFunc(r.lanes[i].shelves, func(shelf int) bool {
+		s.byLane[i] = slices.DeleteFunc(s.byLane[i], func(shelf int) bool {
 			return !slices.ContainsFunc(found, func(f dialect.LaneShelf) bool { return f.Lane == i && f.Shelf == shelf })
 		})
 	}
@@ -119,39 +145,21 @@ func (d *driver) applySurvey(found []dialect.LaneShelf) {
 	s.offerFirst = !s.offerFirst // if workers are scarce, neither kind of lane may always come first
 	open := false
 	for _, f := range found {
-		l := &r.lanes[f.Lane]
-		d.noteShelf(l, f.Shelf)
-		if r.gates.Closed(f.Shelf) {
+		s.note(f.Lane, f.Shelf)
+		if s.gates.Closed(f.Shelf) {
 			continue
 		}
 		open = true
-		if f.Free && l.hold == nil {
-			d.offerShelved(f.Candidate)
+		if f.Free {
+			free = append(free, f.Candidate)
 		}
 	}
 
 	s.some.Store(len(found) > 0)
 	s.open.Store(open)
-	s.surveyAt = d.now.Add(time.Second)
+	s.surveyAt = now.Add(time.Second)
 	if open {
-		s.surveyAt = d.now.Add(maxShortWait)
+		s.surveyAt = now.Add(maxShortWait)
 	}
-}
-
-// offerShelved adds a free lane to the poll's offers, unless they have it.
-func (d *driver) offerShelved(c dialect.Candidate) {
-	p := &d.polls
-	if slices.ContainsFunc(p.offers, func(other dialect.Candidate) bool { return other.Lane == c.Lane }) {
-		return
-	}
-	c.Due = true
-	claimable := d.noteCandidate(c)
-	if !claimable {
-		return
-	}
-	if d.relay.shelves.offerFirst {
-		p.offers = slices.Insert(p.offers, 0, c)
-	} else {
-		p.offers = append(p.offers, c)
-	}
+	return free
 }

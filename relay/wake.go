@@ -49,13 +49,13 @@ func (d *driver) takeWakeUps() {
 	for _, lane := range w.lanes {
 		if h := d.relay.lanes[lane].hold; h != nil && !h.closed() {
 			h.reader.ready.signal()
-			d.pollSoon() // the transaction may also have written to lanes that the wake-up does not name
+			d.polls.soon() // the transaction may also have written to lanes that the wake-up does not name
 		} else {
 			w.all = true
 		}
 	}
 	if w.all {
-		d.pollNow()
+		d.polls.atOnce()
 	}
 	w.all = false
 	w.lanes = w.lanes[:0]
