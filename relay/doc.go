@@ -20,3 +20,62 @@
 // Each topic, or each [Class] that the publisher names, has its own limit of calls, which falls when they fail.
 // A message that ends the process again and again is found by its lane's next owners, and ends up dead.
 package relay
+
+// A guide to the files
+//
+// Begin with driver.step. One goroutine, the driver, owns the state, and decides after each result what to start next.
+// Its parts (poller, turns, crashes, batcher, pacer and shelves) are types that cannot see it.
+// share.go, read.go, send.go and shelf.go each begin with the reasons why something waits.
+//
+// What users call:
+//
+//	relay.go, drain.go, config.go     Run, Drain and their settings
+//	publisher.go, errors.go           what a publisher implements and returns
+//	wrap.go, order.go, context.go     middleware, which must keep each key's order
+//	events.go, log.go, repeats.go     events and their log lines
+//	ready.go                          when /readyz fails
+//
+// The state:
+//
+//	driver.go, loop.go                the steps, their timer and the operations under way
+//	lane.go, hold.go                  a lane, and a lane that this relay has claimed
+//	item.go, internal/window          a message between its read and its settle
+//
+// A message's way:
+//
+//	poller.go, poll.go, wake.go       when to poll, the poll, and wake-ups
+//	turn.go, share.go, peers.go       which relay gets a lane, and for how long
+//	lease.go                          claim, renew and release
+//	read.go, reader.go                when a lane reads
+//	fetch.go, due.go                  the reads of ready and of due messages
+//	internal/floors                   the seq at which a read may begin
+//	send.go                           which messages get the next call
+//	call.go, publish.go               one call of the publisher
+//	outcome.go                        retry, hold or dead
+//	settle.go, settler.go             when and how outcomes are stored
+//
+// Failures:
+//
+//	internal/class, throttle.go       limits of calls, circuit breakers and a broker's quota
+//	aside.go                          setting messages aside, so that others can pass
+//	recovery.go                       an unreachable broker, and its return
+//	crash.go, mark.go                 a message that ends the process
+//	pins.go, limits.go                a row that a constraint keeps, and a batch over the server's limit
+//	hash.go                           a producer's wrong hash
+//
+// Operators' controls:
+//
+//	rules.go, confirm.go              how a relay learns them, and says so
+//	internal/gate, permit.go          what they allow, also while a message waits in a publisher
+//	shelf.go, survey.go               shelving messages, and finding them again
+//	pace.go, expire.go, clock.go      rate limits and deadlines, by the database's clock
+//
+// A consumer's handlers:
+//
+//	handler.go, batch.go              their calls, and forming and splitting batches
+//	busy.go                           fewer reads while the only handler is busy
+//	admit.go, takeover.go             which relays may serve a consumer's outbox
+//
+// Beside the driver:
+//
+//	upkeep.go, purge.go               heartbeats, checks and retention
