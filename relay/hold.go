@@ -114,11 +114,10 @@ func (h *hold) busy() bool {
 	}
 }
 
-// prune removes the items that are to be read again later, and reports whether there were any.
-func (h *hold) prune() bool {
+// prune removes the items that are to be read again later.
+func (h *hold) prune() {
 	left := h.window.Prune()
 	if left {
 		h.reader.leftRows()
 	}
-	return left
 }

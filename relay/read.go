@@ -46,9 +46,6 @@ func (d *driver) read() {
 
 	// A read under way may give its part of the budget back.
 	d.outOfBudget = !allStarted && !d.anyReading()
-	if d.outOfBudget {
-		d.reclaim(share)
-	}
 }
 
 // shouldRead reports whether a lane may read now, and has a reason to.
@@ -201,37 +198,13 @@ func (d *driver) makeRoom(h *hold, share window.Load) bool {
 	if slices.ContainsFunc(w.Queues(), func(q *window.Queue) bool { return q.Holds(window.Ready) }) {
 		return w.Load.Below(half) // the lane lacks calls, not keys, so dropping messages would not help
 	}
-	h.trim(half, window.Retry, window.Suspect)
+	if !w.Load.Below(half) {
+		w.Trim(half, window.Retry, window.Suspect)
+		h.prune()
+	}
 	if w.Load.Below(half) {
 		return true
 	}
 	nothingToSettle := w.Load.Rows == w.Waiting
 	return nothingToSettle && w.Load.Below(share)
-}
-
-// reclaim trims the windows of lanes with slow calls, so that other lanes have room to read.
-func (d *driver) reclaim(share window.Load) {
-	for _, h := range d.holds {
-		if h.window.Waiting == 0 || !d.reachedOrSetTimer(h.reader.lastRows.Add(callWait)) {
-			continue
-		}
-		most := share.Part(2)
-		if d.turns.worksThrough(h) {
-			most = share
-		}
-		trimmed := h.trim(most, window.Ready, window.Retry, window.Suspect)
-		if trimmed {
-			d.stepAgain()
-		}
-	}
-}
-
-// trim drops waiting messages until the window is below most, and reports whether it dropped
-// any. They stay in their tables. It drops a key's first message only if that is of the given kinds.
-func (h *hold) trim(most window.Load, kinds ...window.Kind) bool {
-	if h.window.Load.Below(most) {
-		return false
-	}
-	h.window.Trim(most, kinds...)
-	return h.prune()
 }
