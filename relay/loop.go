@@ -20,7 +20,8 @@ type loop struct {
 	now     time.Time
 	wake    time.Time // when to step again
 	results chan func()
-	running int                                                                        // operations under way
+	running int // operations under way
+
 	operate func(ctx context.Context, op string, do func(context.Context) error) error // see [Relay.operate]
 }
 
