@@ -50,10 +50,10 @@ func appendItems(items []window.Item, rows []dialect.Row) []window.Item {
 // forOperator returns an error for what a receiver has stored only for an operator.
 func forOperator(it *window.Item) error {
 	reason := it.Headers[frozen.ReasonHeader]
-	switch {
-	case it.Row.Type == frozen.LostType && reason != "":
+	switch row := frozen.Decode(frozen.Stored{Type: it.Row.Type, Headers: it.Headers}); {
+	case row.Loss:
 		return Permanent(errors.New("this is the notice of a loss: discard it: " + reason))
-	case it.Row.Type != frozen.UndecodableType:
+	case !row.Undecodable:
 		return nil
 	case it.Parked() && frozen.Redecodes(it.Headers) && frozen.KindOf(it.Row.LastReason) != frozen.Requeued:
 		// An operator has requeued it. Receivers look for it among the retries.
