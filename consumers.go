@@ -14,7 +14,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/position"
-	"github.com/outbox-suite/outbox/internal/reports"
 	"github.com/outbox-suite/outbox/internal/shell"
 )
 
@@ -65,12 +64,8 @@ type ReceiverState struct {
 // empty for an outbox that only sends, and before schema version 6. If the engine keeps no reports,
 // the error matches [errors.ErrUnsupported].
 func (o *Outbox) Receivers(ctx context.Context) ([]ReceiverState, error) {
-	reporter, ok := reports.Of(o.store)
-	if !ok {
-		return nil, fmt.Errorf("receivers (%s): the engine lacks dialect.Keeper: %w", o.dialect.Name(), errors.ErrUnsupported)
-	}
-	stored, err := reporter.Reports(ctx, o.db)
-	if err != nil && o.dialect.Classify(err) != dialect.Missing {
+	stored, err := o.engine.Reports(ctx, o.db)
+	if err != nil && o.engine.Dialect.Classify(err) != dialect.Missing {
 		return nil, o.wrap("receivers", err)
 	}
 	list := make([]ReceiverState, len(stored))
@@ -117,7 +112,7 @@ func (o *Outbox) Positions(ctx context.Context, topic string) ([]Position, error
 	return list, err
 }
 
-func (o *Outbox) positionTable() *position.Table { return position.TableOf(o.dialect, o.store, o.db) }
+func (o *Outbox) positionTable() *position.Table { return position.TableOf(o.engine, o.db) }
 
 func (o *Outbox) positions(ctx context.Context, topic string) ([]position.Position, error) {
 	table := o.positionTable()
@@ -202,24 +197,15 @@ func positionSelection(topic string, list []position.Position) string {
 // it runs, it takes the outbox back. TakeOver does nothing if no handlers serve the outbox.
 func (p *Operator) TakeOver(ctx context.Context, consumer string) error {
 	o := p.o
-	c, ok := dialect.As[control.Table](o.store)
-	if !ok {
-		return nil
+	handlers, err := control.ForTakeOver(ctx, o.engine, o.db, consumer)
+	if other, ok := errors.AsType[control.OtherConsumerError](err); ok {
+		return fmt.Errorf("%s: %w", ActionTakeOver, &InvalidError{Field: "consumer", Reason: other.Error()})
 	}
-	state, err := control.Read(ctx, c, o.db)
-	if err != nil {
+	if handlers == nil {
 		return o.wrap(ActionTakeOver, err)
 	}
-	handlers := state.Handlers
-	if handlers.Consumer == "" {
-		return nil
-	}
-	if handlers.Consumer != consumer {
-		reason := fmt.Sprintf("is %q, but %q serves the outbox: check schema and prefix", consumer, handlers.Consumer)
-		return fmt.Errorf("%s: %w", ActionTakeOver, &InvalidError{Field: "consumer", Reason: reason})
-	}
 	_, err = p.record(ctx, ActionTakeOver, "--take-over "+shell.Quote(consumer), func() (int, error) {
-		deleted, err := handlers.Delete(ctx, c, o.db)
+		deleted, err := handlers.Delete(ctx, o.engine.Table, o.db)
 		if !deleted {
 			return 0, o.wrap(ActionTakeOver, err)
 		}

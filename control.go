@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/shell"
 )
 
@@ -142,16 +143,15 @@ func (p *Operator) control(ctx context.Context, action string, s Scope, setting 
 			return false, fmt.Errorf("%s: %w", action, err)
 		}
 	}
-	c, err := o.controller(action)
-	if err != nil {
-		return false, err
+	if !o.engine.Has.Controller {
+		return false, fmt.Errorf("%s (%s): the engine has no pauses, paces or deadlines: %w", action, o.engine.Dialect.Name(), errors.ErrUnsupported)
 	}
 	_, err = p.record(ctx, action, s.String()+setting, func() (int, error) {
-		changed, err = control.Change(ctx, c, o.db, control.Scope(s), edit)
+		changed, err = control.Change(ctx, o.engine.Controller, o.db, control.Scope(s), edit)
 		switch {
 		case errors.Is(err, control.ErrTooMany), errors.Is(err, control.ErrTooLong):
 			return 0, fmt.Errorf("%s: %w: %w", action, ErrInvalid, err)
-		case o.dialect.Classify(err) == dialect.Missing:
+		case o.engine.Dialect.Classify(err) == dialect.Missing:
 			err = fmt.Errorf("it needs schema version 7, and that version's grants: %w", err)
 		}
 		return 0, o.wrap(action, err)
@@ -160,14 +160,6 @@ func (p *Operator) control(ctx context.Context, action string, s Scope, setting 
 		o.Wake() //nolint:contextcheck // the signal outlives the call
 	}
 	return changed, err
-}
-
-func (o *Outbox) controller(op string) (dialect.Controller, error) {
-	c, ok := dialect.As[dialect.Controller](o.store)
-	if !ok {
-		return nil, fmt.Errorf("%s (%s): the engine has no pauses, paces or deadlines: %w", op, o.dialect.Name(), errors.ErrUnsupported)
-	}
-	return c, nil
 }
 
 // Controls returns the pauses, rate limits and TTLs that are in force, sorted by scope. The list is
@@ -192,21 +184,14 @@ func (o *Outbox) Controls(ctx context.Context) ([]Control, error) {
 
 // rules returns the stored rules and, if there are any, the database's time.
 func (o *Outbox) rules(ctx context.Context) (state control.State, now time.Time, err error) {
-	c, ok := dialect.As[dialect.Controller](o.store)
-	if !ok {
-		return state, now, nil
-	}
-	state, err = control.Read(ctx, c, o.db)
+	state, err = control.Read(ctx, o.engine.Controller, o.db)
 	if len(state.Rules) > 0 && err == nil {
-		now, err = c.Clock(ctx, o.db)
+		now, err = o.engine.Controller.Clock(ctx, o.db)
 	}
-	if err == nil {
-		return state, now, nil
+	if err != nil {
+		return control.State{}, now, o.engine.UnlessAbsent(err)
 	}
-	if o.dialect.Classify(err) == dialect.Missing {
-		err = nil
-	}
-	return control.State{}, now, err
+	return state, now, nil
 }
 
 // Expirable counts the waiting messages that would expire if the scope had this longest age. Only relays know a
@@ -256,8 +241,7 @@ func (o *Outbox) obedience(ctx context.Context) (ob Obedience, some bool, err er
 	if err != nil {
 		return ob, false, err
 	}
-	c, _ := dialect.As[dialect.Controller](o.store)
-	followers, err := control.Followers(ctx, c, o.db)
+	followers, err := control.Followers(ctx, o.engine.Controller, o.db)
 	if err != nil {
 		return ob, false, o.wrap("obedience", err)
 	}
@@ -266,18 +250,11 @@ func (o *Outbox) obedience(ctx context.Context) (ob Obedience, some bool, err er
 
 // owners returns the running relays, and whether each holds a lane.
 func (o *Outbox) owners(ctx context.Context) (holds map[string]bool, err error) {
-	var relays []RelayState
-	if _, ok := dialect.As[dialect.Roster](o.store); ok {
-		relays, err = o.Relays(ctx)
-		if err != nil {
-			return nil, err
-		}
+	relays, err := o.Relays(ctx)
+	if err != nil && !errors.Is(err, engine.ErrLacks) {
+		return nil, err
 	}
-	viewer, ok := dialect.As[dialect.Viewer](o.store)
-	if !ok {
-		return control.Owners(relays, nil), nil
-	}
-	lanes, err := viewer.ViewLanes(ctx, o.db)
+	lanes, err := o.engine.ViewLanes(ctx, o.db)
 	return control.Owners(relays, lanes), o.wrap("obedience", err)
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/shell"
 )
 
@@ -130,7 +131,10 @@ func (o *Outbox) wrap(op string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return shell.AddressError(&Error{Op: op, Engine: o.dialect.Name(), Class: o.dialect.Classify(err), Err: err}, shell.Selector(o.tables))
+	if errors.Is(err, engine.ErrLacks) { // the database had no part in it
+		return fmt.Errorf("%s (%s): %w", op, o.engine.Dialect.Name(), err)
+	}
+	return shell.AddressError(&Error{Op: op, Engine: o.engine.Dialect.Name(), Class: o.engine.Dialect.Classify(err), Err: err}, shell.Selector(o.tables))
 }
 
 // ErrMoved means that the outbox has moved to another database, or is moving there. The

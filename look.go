@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/shell"
@@ -46,7 +46,7 @@ const DefaultCount = 1_000_000
 // Stats counts messages and lanes. Each count stops at [DefaultCount], so the call is cheap with any backlog.
 // The counts stop at a lower number if they would exceed the server's statement timeout.
 func (o *Outbox) Stats(ctx context.Context) (Stats, error) {
-	s, _, err := new(batchsize.Size).Stats(ctx, o.store, o.db, DefaultCount)
+	s, _, err := new(batchsize.Size).Stats(ctx, o.engine, o.db, DefaultCount)
 	return s, o.wrap("stats", err)
 }
 
@@ -71,7 +71,7 @@ func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) (
 		return nil, fmt.Errorf("parked: %w", err)
 	}
 	var list []Parked
-	_, err = new(batchsize.Size).All(ctx, o.store, limit, limit, func(n int) (int, error) {
+	_, err = new(batchsize.Size).All(ctx, o.engine, limit, limit, func(n int) (int, error) {
 		page, err := o.source().ListParked(ctx, d, after, n)
 		if err != nil || len(page) == 0 {
 			return 0, err
@@ -95,11 +95,7 @@ type RelayState = dialect.RelayState
 // the payload itself if payload is true. It locks nothing. If the engine's Store is not
 // a [dialect.ContentViewer], the error matches [errors.ErrUnsupported].
 func (o *Outbox) Content(ctx context.Context, id uuid.UUID, payload bool) (c Content, found bool, err error) {
-	viewer, ok := dialect.As[dialect.ContentViewer](o.store)
-	if !ok {
-		return c, false, fmt.Errorf("content (%s): the engine lacks dialect.ContentViewer: %w", o.dialect.Name(), errors.ErrUnsupported)
-	}
-	c, found, err = viewer.ViewContent(ctx, o.db, id, payload)
+	c, found, err = o.engine.ContentViewer.ViewContent(ctx, o.db, id, payload)
 	return c, found, o.wrap("content", err)
 }
 
@@ -107,12 +103,8 @@ func (o *Outbox) Content(ctx context.Context, id uuid.UUID, payload bool) (c Con
 // relay stays listed until its entry expires. If the engine's Store is not a
 // [dialect.Roster], the error matches [errors.ErrUnsupported].
 func (o *Outbox) Relays(ctx context.Context) ([]RelayState, error) {
-	roster, ok := dialect.As[dialect.Roster](o.store)
-	if !ok {
-		return nil, fmt.Errorf("relays (%s): the engine lacks dialect.Roster: %w", o.dialect.Name(), errors.ErrUnsupported)
-	}
-	list, err := roster.Relays(ctx, o.db)
-	if err != nil && o.dialect.Classify(err) == dialect.Missing {
+	list, err := o.engine.Relays(ctx, o.db)
+	if err != nil && o.engine.Dialect.Classify(err) == dialect.Missing {
 		err = fmt.Errorf("the schema has no list of relays: run `outbox migrate%s` or call Migrate: %w", shell.Selector(o.tables), err)
 	}
 	list = slices.DeleteFunc(list, control.IsOldReport)
@@ -137,11 +129,7 @@ const recentRows = 1000
 // Recent reports what was published lately. If the engine's Store is not a
 // [dialect.Viewer], the error matches [errors.ErrUnsupported].
 func (o *Outbox) Recent(ctx context.Context) (Recent, error) {
-	viewer, ok := dialect.As[dialect.Viewer](o.store)
-	if !ok {
-		return Recent{}, fmt.Errorf("recent (%s): the engine lacks dialect.Viewer: %w", o.dialect.Name(), errors.ErrUnsupported)
-	}
-	done, err := viewer.ViewDone(ctx, o.db, recentRows)
+	done, err := o.engine.ViewDone(ctx, o.db, recentRows)
 	if err != nil {
 		return Recent{}, o.wrap("recent", err)
 	}
@@ -171,11 +159,7 @@ type Standing = dialect.Standing
 // takes no locks. If the Store is not a [dialect.Viewer], the error matches
 // [errors.ErrUnsupported].
 func (o *Outbox) Find(ctx context.Context, id uuid.UUID) ([]Standing, error) {
-	viewer, ok := dialect.As[dialect.Viewer](o.store)
-	if !ok {
-		return nil, fmt.Errorf("find (%s): the engine lacks dialect.Viewer: %w", o.dialect.Name(), errors.ErrUnsupported)
-	}
-	list, err := viewer.ViewMessage(ctx, o.db, id)
+	list, err := o.engine.Viewer.ViewMessage(ctx, o.db, id)
 	for i := range list {
 		frozen.DecodeStanding(&list[i])
 	}
@@ -204,15 +188,7 @@ type Wait = dialect.Wait
 // If the Store is not a [dialect.WaitViewer], the result is [Stats.OldestReady] as a ready message
 // without a topic, or empty if that is 0.
 func (o *Outbox) Waits(ctx context.Context) ([]Wait, error) {
-	viewer, ok := dialect.As[dialect.WaitViewer](o.store)
-	if !ok {
-		s, err := o.store.Stats(ctx, o.db, 1)
-		if err != nil || s.OldestReady <= 0 {
-			return nil, o.wrap("waits", err)
-		}
-		return []Wait{{State: Ready, Age: s.OldestReady}}, nil
-	}
-	list, err := viewer.ViewWaits(ctx, o.db)
+	list, err := o.engine.ViewWaits(ctx, o.db)
 	if err != nil {
 		return nil, o.wrap("waits", err)
 	}
@@ -263,9 +239,9 @@ func (o *Outbox) FindKey(ctx context.Context, key string, limit int) (list []Key
 }
 
 func (o *Outbox) search(op, key string) (*sqlkey.Search, error) {
-	search, ok := sqlkey.New(o.store, o.db, key)
+	search, ok := sqlkey.New(o.engine, o.db, key)
 	if !ok {
-		return nil, fmt.Errorf("%s by key (%s): only the built-in engines can do this: %w", op, o.dialect.Name(), errors.ErrUnsupported)
+		return nil, o.wrap(op+" by key", engine.ErrOutside)
 	}
 	return search, nil
 }
@@ -296,7 +272,7 @@ func (o *Outbox) findUnsent(ctx context.Context, state string, f Filter, limit i
 	case limit < 0:
 		return nil, 0, fmt.Errorf("find: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0, or 0 for all", limit)})
 	case !source.Full():
-		return nil, 0, fmt.Errorf("find %s messages (%s): only the built-in engines can do this: %w", state, o.dialect.Name(), errors.ErrUnsupported)
+		return nil, 0, o.wrap("find "+state+" messages", engine.ErrOutside)
 	}
 	q := selection.Request{Filter: d}
 	err = source.Begin(ctx, &q)

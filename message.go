@@ -174,9 +174,9 @@ func (o *Outbox) addDeadline(m *Message) error {
 		return nil
 	}
 	value, reason := frozen.FormatExpiry(m.Deadline), ""
-	switch _, supported := dialect.As[dialect.Controller](o.store); {
-	case !supported:
-		reason = "is set, but " + o.dialect.Name() + " cannot expire messages: leave it out"
+	switch {
+	case !o.engine.Has.Controller:
+		reason = "is set, but " + o.engine.Dialect.Name() + " cannot expire messages: leave it out"
 	case m.Deadline.Year() <= 1970 || frozen.ParseExpiry(value).IsZero():
 		reason = "is " + value + ": give a time between 1970 and the year 10000, or the zero time for none"
 	case m.HasKey() && (m.Revision > 0 || o.reviser != nil):

@@ -3,7 +3,6 @@ package outbox
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"regexp"
@@ -90,7 +89,7 @@ func (p *Operator) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions)
 // KeepPartitions calls [Outbox.KeepPartitions] and records how many partitions it
 // dropped.
 func (p *Operator) KeepPartitions(ctx context.Context, olderThan time.Duration) (kept dialect.Partitions, err error) {
-	if _, ok := dialect.As[dialect.Partitioner](p.o.store); !ok || olderThan < 0 {
+	if !p.o.engine.Has.Partitioner || olderThan < 0 {
 		return p.o.KeepPartitions(ctx, olderThan) // does nothing, or rejects the age
 	}
 	_, err = p.record(ctx, ActionDrop, "--older-than "+olderThan.String(), func() (int, error) {
@@ -117,7 +116,7 @@ func (p *Operator) PurgeInbox(ctx context.Context, olderThan time.Duration, limi
 		return 0, fmt.Errorf("%s: %w", ActionPurgeInbox, &InvalidError{Field: "older than", Reason: fmt.Sprintf("is %v, so a late redelivery would be handled twice: give 168h (7 days) or more", olderThan)})
 	}
 	return p.record(ctx, ActionPurgeInbox, limited("--older-than "+olderThan.String(), limit), func() (int, error) {
-		n, err := p.o.inSteps(ctx, limit, func(n int) (int, error) { return p.o.store.PurgeInbox(ctx, p.o.db, olderThan, n) })
+		n, err := p.o.inSteps(ctx, limit, func(n int) (int, error) { return p.o.engine.Store.PurgeInbox(ctx, p.o.db, olderThan, n) })
 		return n, p.o.wrap(ActionPurgeInbox, err)
 	})
 }
@@ -164,16 +163,12 @@ func inWord(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
 
 // record calls do and records the action in the audit log.
 func (p *Operator) record(ctx context.Context, action, selection string, do func() (int, error)) (int, error) {
-	auditor, ok := dialect.As[dialect.Auditor](p.o.store)
-	if !ok {
-		return do()
-	}
 	id, err := uuid.NewV7()
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", action, err)
 	}
 	entry := dialect.AuditEntry{ID: id, Who: p.who, Action: action, Selection: truncate(selection, dialect.MaxSelection), Why: p.why}
-	if err := auditor.WriteAudit(ctx, p.o.db, entry); err != nil {
+	if err := p.o.engine.WriteAudit(ctx, p.o.db, entry); err != nil {
 		return 0, fmt.Errorf("%s: nothing is changed, because the audit cannot be written: %w", action, p.o.wrap("audit", err))
 	}
 	n, err := do()
@@ -181,7 +176,7 @@ func (p *Operator) record(ctx context.Context, action, selection string, do func
 	if err != nil {
 		entry.Failure = truncate(strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\x00", ""), "�"), dialect.MaxReason)
 	}
-	if ending := p.end(ctx, auditor, entry); ending != nil {
+	if ending := p.end(ctx, entry); ending != nil {
 		ending = fmt.Errorf("the audit does not say how the %s ended: %w", action, ending)
 		if err == nil {
 			return n, ending
@@ -199,12 +194,12 @@ const (
 )
 
 // end writes the action's second audit entry, even if ctx has ended.
-func (p *Operator) end(ctx context.Context, auditor dialect.Auditor, entry dialect.AuditEntry) error {
+func (p *Operator) end(ctx context.Context, entry dialect.AuditEntry) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditTime)
 	defer cancel()
 	for try := 1; ; try++ {
-		err := auditor.WriteAudit(ctx, p.o.db, entry)
-		switch class := p.o.dialect.Classify(err); {
+		err := p.o.engine.WriteAudit(ctx, p.o.db, entry)
+		switch class := p.o.engine.Dialect.Classify(err); {
 		case err == nil, class == dialect.Duplicate && try > 1: // an earlier try succeeded
 			return nil
 		case try == auditTries || class != dialect.Conflict && class != dialect.Transient && class != dialect.OutcomeUnknown:
@@ -262,10 +257,7 @@ const (
 )
 
 // Audits reports whether the engine keeps an audit log.
-func (o *Outbox) Audits() bool {
-	_, ok := dialect.As[dialect.Auditor](o.store)
-	return ok
-}
+func (o *Outbox) Audits() bool { return o.engine.Has.Auditor }
 
 // Audit lists up to limit actions with Pos below before, newest first. Pass 0 for the
 // first page and the last Pos for the next. If the engine's Store is not a
@@ -274,10 +266,6 @@ func (o *Outbox) Audit(ctx context.Context, before int64, limit int) ([]Audited,
 	if limit < 1 {
 		return nil, fmt.Errorf("audit: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0", limit)})
 	}
-	auditor, ok := dialect.As[dialect.Auditor](o.store)
-	if !ok {
-		return nil, fmt.Errorf("audit (%s): the engine lacks dialect.Auditor: %w", o.dialect.Name(), errors.ErrUnsupported)
-	}
-	list, err := auditor.Audit(ctx, o.db, cmp.Or(before, math.MaxInt64), limit)
+	list, err := o.engine.Audit(ctx, o.db, cmp.Or(before, math.MaxInt64), limit)
 	return list, o.wrap("audit", err)
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // Tx is the open transaction that carries the business change. *sql.Tx implements it, and an
@@ -59,9 +60,9 @@ const DefaultPrefix = "outbox"
 // Outbox writes messages together with business changes, and lets operators manage
 // them. It is safe for concurrent use.
 type Outbox struct {
+	engineHolder
+	engine  *engine.Engine
 	db      *sql.DB
-	dialect dialect.Dialect
-	store   dialect.Store
 	tables  dialect.Tables
 	limits  Limits
 	inject  func(context.Context, map[string]string)
@@ -71,6 +72,9 @@ type Outbox struct {
 	logger  *slog.Logger
 	warned  sync.Map // the warnings logged so far
 }
+
+// engineHolder lets the other packages of this module call engine.Of.
+type engineHolder = engine.Holder
 
 // New returns an outbox on db. It validates cfg and does no I/O; call [Outbox.Check] at
 // startup to verify the database. Every operation except Enqueue uses db. The outbox
@@ -91,20 +95,19 @@ func New(db *sql.DB, d dialect.Dialect, cfg Config) (*Outbox, error) {
 	if err := errors.Join(err, bindErr); err != nil {
 		return nil, fmt.Errorf("new outbox: %w: %w", ErrInvalid, err)
 	}
-	o := &Outbox{db: db, dialect: d, store: store, tables: tables, limits: limits, inject: cfg.Inject, logger: cfg.Logger}
+	e := engine.New(d, store)
+	o := &Outbox{engineHolder: engine.Hold(e), engine: e, db: db, tables: tables, limits: limits, inject: cfg.Inject, logger: cfg.Logger}
 	if cfg.Notify {
-		waker, ok := dialect.As[dialect.Waker](store)
-		if !ok {
+		if e.Waker == nil {
 			return nil, fmt.Errorf("new outbox: %w: notify is set, but %s cannot wake other processes: leave it out, polling finds every message", ErrInvalid, d.Name())
 		}
-		o.wakeups.remote = &notifier{waker: waker, db: db}
+		o.wakeups.remote = &notifier{waker: e.Waker, db: db}
 	}
 	if cfg.Revisions {
-		reviser, ok := dialect.As[dialect.Reviser](store)
-		if !ok {
+		if e.Reviser == nil {
 			return nil, fmt.Errorf("new outbox: %w: revisions is set, but %s cannot count the messages of a key: leave it out, or give every message its Revision", ErrInvalid, d.Name())
 		}
-		o.reviser = reviser
+		o.reviser = e.Reviser
 	}
 	return o, nil
 }
@@ -113,10 +116,10 @@ func New(db *sql.DB, d dialect.Dialect, cfg Config) (*Outbox, error) {
 func (o *Outbox) DB() *sql.DB { return o.db }
 
 // Dialect returns the engine of the outbox.
-func (o *Outbox) Dialect() dialect.Dialect { return o.dialect }
+func (o *Outbox) Dialect() dialect.Dialect { return o.engine.Dialect }
 
 // Store returns the engine bound to the outbox's tables, for relays.
-func (o *Outbox) Store() dialect.Store { return o.store }
+func (o *Outbox) Store() dialect.Store { return o.engine.Store }
 
 // Tables returns the names of the tables, with the defaults filled in.
 func (o *Outbox) Tables() dialect.Tables { return o.tables }

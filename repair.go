@@ -15,8 +15,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/media"
 	"github.com/outbox-suite/outbox/internal/optional"
@@ -103,8 +103,8 @@ func (o *Outbox) discardOf(f Filter) (selection.Filter, error) {
 	if err != nil {
 		return d, fmt.Errorf("%s: %w", ActionDiscard, err)
 	}
-	if _, ok := dialect.As[dialect.ReadyDiscarder](o.store); !ok && slices.Contains(f.States, Ready) {
-		return d, fmt.Errorf("%s (%s): the engine can discard only parked messages: %w", ActionDiscard, o.dialect.Name(), errors.ErrUnsupported)
+	if !o.engine.Has.ReadyDiscarder && slices.Contains(f.States, Ready) {
+		return d, fmt.Errorf("%s (%s): the engine can discard only parked messages: %w", ActionDiscard, o.engine.Dialect.Name(), errors.ErrUnsupported)
 	}
 	return d, nil
 }
@@ -173,7 +173,7 @@ func (p *Operator) Apply(ctx context.Context, s *Selection) (int, error) {
 
 // source returns the outbox as a source for one command.
 func (o *Outbox) source() *selection.Source {
-	return selection.New(o.dialect, o.store, o.db, o.tables.Lanes)
+	return selection.New(o.engine, o.db, o.tables.Lanes)
 }
 
 // waitingSelection returns the selection of a requeue or a discard.
@@ -242,13 +242,13 @@ func (p *Operator) RequeueEdited(ctx context.Context, e Edit) error {
 	if strings.TrimSpace(p.why) == "" {
 		return invalidEdit("reason", "is empty: say why the payload changes")
 	}
-	editor, edit, err := p.o.planEdit(ctx, e)
+	edit, err := p.o.planEdit(ctx, e)
 	if err != nil {
 		return err
 	}
 	selection := fmt.Sprintf("--id %s (SHA-256 from %x to %x)", e.ID, sha256.Sum256(edit.Old.Payload), sha256.Sum256(edit.Payload))
 	_, err = p.record(ctx, ActionEdit, selection, func() (int, error) {
-		err := batchsize.Insist(ctx, p.o.dialect, func() error { return editor.Edit(ctx, p.o.db, edit) })
+		err := batchsize.Insist(ctx, p.o.engine.Dialect, func() error { return p.o.engine.Edit(ctx, p.o.db, edit) })
 		if errors.Is(err, optional.ErrChanged) {
 			return 0, fmt.Errorf("%s: %w, or someone has just changed it: look at it again", ActionEdit, ErrNotDead)
 		}
@@ -263,34 +263,33 @@ func (p *Operator) RequeueEdited(ctx context.Context, e Edit) error {
 
 // CheckEdit returns an error if [Operator.RequeueEdited] would refuse e now. It changes nothing.
 func (o *Outbox) CheckEdit(ctx context.Context, e Edit) error {
-	_, _, err := o.planEdit(ctx, e)
+	_, err := o.planEdit(ctx, e)
 	return err
 }
 
 // planEdit checks e against its message, and converts it for the engine.
-func (o *Outbox) planEdit(ctx context.Context, e Edit) (optional.Editor, *optional.Edit, error) {
-	editor, ok := dialect.As[optional.Editor](o.store)
-	if !ok {
-		return nil, nil, fmt.Errorf("%s (%s): only the built-in engines can do this: %w", ActionEdit, o.dialect.Name(), errors.ErrUnsupported)
+func (o *Outbox) planEdit(ctx context.Context, e Edit) (*optional.Edit, error) {
+	if !o.engine.Has.Builtin {
+		return nil, o.wrap(ActionEdit, engine.ErrOutside)
 	}
-	dead, err := o.store.Parked(ctx, o.db, optional.DeadWithID(e.ID), 0, 2)
+	dead, err := o.engine.Store.Parked(ctx, o.db, optional.DeadWithID(e.ID), 0, 2)
 	switch {
 	case err != nil:
-		return nil, nil, o.wrap(ActionEdit, err)
+		return nil, o.wrap(ActionEdit, err)
 	case len(dead) == 0:
-		return nil, nil, fmt.Errorf("%s: %w, or does not exist: look up its state", ActionEdit, ErrNotDead)
+		return nil, fmt.Errorf("%s: %w, or does not exist: look up its state", ActionEdit, ErrNotDead)
 	case len(dead) > 1:
-		return nil, nil, invalidEdit("id", "belongs to several dead messages: discard all but one, with a filter or a limit")
+		return nil, invalidEdit("id", "belongs to several dead messages: discard all but one, with a filter or a limit")
 	}
 	old := &dead[0]
 	headers, err := editedHeaders(old)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := o.checkNewPayload(e, old); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	return editor, &optional.Edit{Old: old, Headers: headers, Payload: e.Payload}, nil
+	return &optional.Edit{Old: old, Headers: headers, Payload: e.Payload}, nil
 }
 
 // editedHeaders returns m's headers with one more edit counted. It refuses a message that no payload can repair.

@@ -168,7 +168,7 @@ func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (q selection.Request, er
 		q.Filter, err = f.forReplay()
 	}
 	if err == nil && !o.source().Full() && (opts.NewIDs || !q.Plain()) {
-		err = fmt.Errorf("%s cannot give messages new ids, or select done ones by their error or enqueue: %w", o.dialect.Name(), errors.ErrUnsupported)
+		err = fmt.Errorf("%s cannot give messages new ids, or select done ones by their error or enqueue: %w", o.engine.Dialect.Name(), errors.ErrUnsupported)
 	}
 	if err == nil && opts.Resume != "" {
 		if bad := q.Resume(opts.Resume); bad != nil {

@@ -55,7 +55,7 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 			return ids, nil
 		}
 	}
-	if err := o.store.Insert(ctx, tx, records); err != nil {
+	if err := o.engine.Store.Insert(ctx, tx, records); err != nil {
 		return nil, o.wrap("enqueue", err)
 	}
 	return ids, nil
@@ -65,7 +65,7 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 // f fails or panics, it rolls back. A commit error has class [dialect.OutcomeUnknown]
 // if the commit may have taken effect. f must leave commit and rollback to InTx.
 func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx context.Context, tx *sql.Tx) error) error {
-	tx, end, err := dialect.Begin(ctx, o.dialect, o.db, opts)
+	tx, end, err := dialect.Begin(ctx, o.engine.Dialect, o.db, opts)
 	if err != nil {
 		return o.wrap("begin", err)
 	}
@@ -77,7 +77,7 @@ func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx conte
 	}
 	if err := end.Commit(); errors.Is(err, sql.ErrTxDone) {
 		// No commit was sent, so the outcome is known even if ctx has ended.
-		return &Error{Op: "commit", Engine: o.dialect.Name(), Class: dialect.Other, Err: err}
+		return &Error{Op: "commit", Engine: o.engine.Dialect.Name(), Class: dialect.Other, Err: err}
 	} else if err != nil {
 		return o.wrap("commit", err)
 	}
@@ -92,16 +92,13 @@ func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx conte
 // Until tx ends, relays leave the message alone even if it comes due. After an error, roll tx back. If the
 // engine's Store is not a [dialect.Canceler], the error matches [errors.ErrUnsupported].
 func (o *Outbox) Cancel(ctx context.Context, tx Tx, id uuid.UUID) (bool, error) {
-	canceler, ok := dialect.As[dialect.Canceler](o.store)
 	switch {
-	case !ok:
-		return false, fmt.Errorf("cancel (%s): the engine lacks dialect.Canceler: %w", o.dialect.Name(), errors.ErrUnsupported)
 	case tx == nil:
 		return false, fmt.Errorf("cancel: %w", &InvalidError{Field: "transaction", Reason: "is nil: pass the transaction of the business change"})
 	case id == uuid.Nil:
 		return false, fmt.Errorf("cancel: %w", &InvalidError{Field: "id", Reason: "is the zero UUID: pass the id that Enqueue returned"})
 	}
-	canceled, err := canceler.Cancel(ctx, sqltx.Unwrap(tx), id)
+	canceled, err := o.engine.Cancel(ctx, sqltx.Unwrap(tx), id)
 	return canceled && err == nil, o.wrap("cancel", err)
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/relay"
@@ -61,7 +62,7 @@ var batchDeadlockIsFree = Scenario{
 	run: func(t *trial) {
 		possible := t.canDeadlock()
 		// A consumer keeps two connections for its relay.
-		if size := pool.Use(t.store(), t.db).Size; possible && size < 4 {
+		if size := pool.Use(engine.Of(t.box), t.db).Size; possible && size < 4 {
 			t.omit("a pool of %d connections runs one batch at a time, so none can deadlock", size)
 			possible = false
 		}

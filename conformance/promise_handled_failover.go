@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -150,7 +150,7 @@ func (t *trial) checkGuard(what string, settle func(context.Context, []dialect.R
 // recordIDs adds sorted ids to the inbox.
 func (t *trial) recordIDs(name string, ids ...string) {
 	err := t.inTx(func(tx *sql.Tx) error {
-		_, err := sqlstore.RecordAll(t.ctx, t.store(), tx, name, ids)
+		_, err := engine.Of(t.box).RecordAll(t.ctx, tx, name, ids)
 		return err
 	})
 	t.must(err, "record %d ids", len(ids))

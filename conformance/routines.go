@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
@@ -21,7 +22,7 @@ import (
 // installRoutines creates the routines, if the engine has any. It skips the scenario if the server refuses them.
 func (t *trial) installRoutines() {
 	defer awaitTurn(t.box)()
-	_, warning := sqlroutine.Install(context.WithoutCancel(t.ctx), t.store(), t.db)
+	_, warning := sqlroutine.Install(context.WithoutCancel(t.ctx), engine.Of(t.box), t.db)
 	if warning != "" {
 		t.skip(Routines, warning)
 	}
@@ -29,7 +30,7 @@ func (t *trial) installRoutines() {
 
 // routines returns the routines of the scenario's outbox.
 func (t *trial) routines() optional.Routines {
-	e, _ := sqlroutine.Of(t.store())
+	e, _ := sqlroutine.Of(engine.Of(t.box))
 	return e
 }
 

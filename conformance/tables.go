@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
@@ -141,7 +142,7 @@ func (t *trial) dropTable(db *sql.DB, name string, retries *int) {
 func (t *trial) dropRoutines(box *outbox.Outbox) {
 	t.keepDropping("the routines", new(dropRetries), func(ctx context.Context) error {
 		defer awaitTurn(box)()
-		return sqlroutine.Drop(ctx, box.Store(), box.DB())
+		return sqlroutine.Drop(ctx, engine.Of(box), box.DB())
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"weak"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/pool"
 )
@@ -41,7 +42,7 @@ var budgets = struct {
 
 // joinBudget returns the budget of o's pool, and counts a new consumer in it.
 func joinBudget(o *outbox.Outbox) *budget {
-	id := pool.Use(o.Store(), o.DB()).ID
+	id := pool.Use(engine.Of(o), o.DB()).ID
 	budgets.Lock()
 	defer budgets.Unlock()
 	b := budgets.of[id].Value()
@@ -64,7 +65,7 @@ func joinBudget(o *outbox.Outbox) *budget {
 
 // size returns the most handlers that may run at a time, and the pool's state.
 func (b *budget) size() (int, optional.Usage) {
-	u := pool.Use(b.outbox.Store(), b.outbox.DB())
+	u := pool.Use(engine.Of(b.outbox), b.outbox.DB())
 	switch {
 	case b.outbox.Dialect().Capabilities().SingleWriter:
 		return 1, u // more would only compete for the lock

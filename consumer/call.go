@@ -54,7 +54,7 @@ func (t *transaction) callShared(ctx context.Context, i int) error {
 	if mayGoOn := handling.CallOf(ctx).MayGoOn; mayGoOn != nil && !mayGoOn(t.messages[i].Deadline) {
 		return errors.New("the shared transaction has lasted too long for its next message")
 	}
-	if staller := t.consumer.staller; staller != nil {
+	if staller := t.consumer.engine.Staller; staller != nil {
 		if err := staller.CheckRows(t.end); err != nil {
 			return err
 		}

@@ -48,6 +48,15 @@
 // a [relay.Publisher], so route some topics to it with package router.
 package consumer
 
+// Where to change what:
+//
+//   - handle.go registers handlers, and settings.go has their limits. unknown.go has the types without one.
+//   - apply.go takes a relay's messages. transaction.go records them, and call.go calls the handler.
+//   - internal/once/ retries that transaction, and resolves a commit without an answer.
+//   - internal/trail/ has what a handler checks after a failover.
+//   - early.go deals with a commit in the middle of a handler.
+//   - budget.go shares a pool among handlers, pace.go a single write lock, and conflict.go ends their deadlocks.
+
 import (
 	"cmp"
 	"context"
@@ -64,9 +73,9 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/receive"
@@ -121,11 +130,11 @@ type Consumer struct {
 	cfg        Config
 	identity   *handling.Consumer
 	outbox     *outbox.Outbox
+	engine     *engine.Engine
 	inbox      *inbox.Inbox
 	records    trail.Inbox
 	lease      time.Duration
 	flagUse    flagUse
-	staller    optional.Staller // nil for most stores
 	receiver   *receive.Receiver
 	relay      atomic.Pointer[relay.Relay] // that of the latest Run
 	handlers   map[string]*handler
@@ -183,7 +192,8 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if cfg.Name == frozen.Receipts {
 		return nil, fmt.Errorf("new consumer: %w: the name %q is reserved: choose another", outbox.ErrInvalid, cfg.Name)
 	}
-	if cfg.Revisions && !supportsRevisions(o.Store()) {
+	e := engine.Of(o)
+	if cfg.Revisions && (e.Reviser == nil || !e.Has.ContentViewer) {
 		return nil, fmt.Errorf("new consumer: %w: revisions is set, but %s does not support them: leave it out", outbox.ErrInvalid, o.Dialect().Name())
 	}
 	if cfg.Revisions && cfg.Relay.OnDead == relay.PassKey {
@@ -193,7 +203,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 		return nil, fmt.Errorf("new consumer: %w: %w", outbox.ErrInvalid, err)
 	}
 	log := cmp.Or(cfg.Logger, slog.Default()).With("consumer", cfg.Name)
-	c := &Consumer{cfg: cfg.withDefaults(o, log), outbox: o, handlers: map[string]*handler{}, ignored: map[string]bool{}, notes: notes{log: log}}
+	c := &Consumer{cfg: cfg.withDefaults(o, log), outbox: o, engine: e, handlers: map[string]*handler{}, ignored: map[string]bool{}, notes: notes{log: log}}
 	c.identity = &handling.Consumer{Name: cfg.Name}
 	var err error
 	c.inbox, err = inbox.New(o.Dialect(), inbox.Config{Schema: o.Tables().Schema, Prefix: o.Tables().Prefix, TxOptions: cfg.TxOptions})
@@ -209,22 +219,17 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
 	c.lease = r.Config().Lease
-	c.staller, _ = dialect.As[optional.Staller](o.Store())
 	c.flagUse = c.chooseFlagUse()
-	startup.WarnWithout[dialect.Verifier](log, o.Store(), "a failover or a handler's early commit can lose or reorder effects")
+	if !e.Has.Verifier {
+		startup.WarnWithout(log, "Verifier", "a failover or a handler's early commit can lose or reorder effects")
+	}
 	c.budget = joinBudget(o)
 	c.skipped.begin = untyped(c.begin)
 	c.others.begin = untyped(c.begin)
-	c.records = trail.Inbox{Dialect: o.Dialect(), Store: o.Store(), DB: o.DB(), Tables: o.Tables(), Consumer: cfg.Name}
+	c.records = trail.Inbox{Engine: e, DB: o.DB(), Tables: o.Tables(), Consumer: cfg.Name}
 	c.receipts.init(c)
 	c.deriveRules()
 	return c, nil
-}
-
-func supportsRevisions(store dialect.Store) bool {
-	_, counts := dialect.As[dialect.Reviser](store)
-	_, shows := dialect.As[dialect.ContentViewer](store)
-	return counts && shows
 }
 
 func (c Config) check() error {

@@ -41,11 +41,10 @@ const (
 )
 
 func (c *Consumer) chooseFlagUse() flagUse {
-	verifier, ok := dialect.As[dialect.Verifier](c.outbox.Store())
 	switch {
-	case !ok || !verifier.CommitsEarly():
+	case !c.engine.CommitsEarly():
 		return ignoresFlags
-	case c.staller != nil:
+	case c.engine.Staller != nil:
 		return readsFlags
 	}
 	return writesFlags
@@ -124,13 +123,13 @@ func (t *transaction) intact() bool {
 // glance is [once.Job.Glance].
 func (t *transaction) glance(ctx context.Context) bool {
 	c := t.consumer
-	return once.Glance(ctx, c.outbox.Store(), c.outbox.DB(), c.cfg.Name, t.firstFreshID())
+	return c.engine.Glance(ctx, c.outbox.DB(), c.cfg.Name, t.firstFreshID())
 }
 
 // kept is [once.Job.Kept].
 func (t *transaction) kept(ctx context.Context, tx dialect.Tx) (bool, error) {
 	c := t.consumer
-	return once.Sees(ctx, c.outbox.Store(), tx, c.cfg.Name, t.firstFreshID())
+	return c.engine.Sees(ctx, tx, c.cfg.Name, t.firstFreshID())
 }
 
 // finished reports whether the records are committed, and no flag remains.
@@ -275,7 +274,6 @@ func (t *transaction) unrecord(ctx context.Context) error {
 		}
 		slices.Sort(ids)
 	}
-	reviser, _ := dialect.As[dialect.Reviser](c.outbox.Store())
 	return sqltx.Run(ctx, c.outbox.Dialect(), c.outbox.DB(), nil, func(ctx context.Context, tx *sql.Tx) error {
 		if _, err := c.forget(ctx, tx, c.cfg.Name, slices.Concat(ids, t.flags)); err != nil {
 			return err
@@ -285,7 +283,7 @@ func (t *transaction) unrecord(ctx context.Context) error {
 				continue
 			}
 			previous := dialect.Revision{Key: m.Key, KeyHash: dialect.KeyHash(m.Key), Number: m.Revision - 1}
-			if err := reviser.SetProgress(ctx, tx, c.cfg.Name, previous); err != nil {
+			if err := c.engine.Reviser.SetProgress(ctx, tx, c.cfg.Name, previous); err != nil {
 				return err
 			}
 		}

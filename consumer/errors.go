@@ -52,7 +52,7 @@ func decodeError(err error) error {
 // markError marks the error of a transaction for the relay. It records a panic, so that the second is permanent.
 func (t *transaction) markError(ctx context.Context, err error) error {
 	c := t.consumer
-	err = pool.Explain(c.outbox.Store(), c.outbox.DB(), err)
+	err = pool.Explain(c.engine, c.outbox.DB(), err)
 	if t.err == nil { // a handler's error may be about another outbox
 		err = shell.AddressError(err, shell.Selector(c.outbox.Tables()))
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/once"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -18,7 +17,6 @@ import (
 // that is missed only takes space until it is purged.
 type receipts struct {
 	consumer *Consumer // nil if the receipts must stay
-	recorder optional.Recorder
 
 	mu    sync.Mutex
 	ids   []string
@@ -37,9 +35,8 @@ const (
 // must a consumer that was given another name. They know only the prefix.
 func (r *receipts) init(c *Consumer) {
 	r.flushing = make(chan struct{}, 1)
-	recorder, finds := dialect.As[optional.Recorder](c.outbox.Store())
-	if finds && c.cfg.Name == c.outbox.Tables().Prefix {
-		r.consumer, r.recorder = c, recorder
+	if c.engine.Has.Builtin && c.cfg.Name == c.outbox.Tables().Prefix {
+		r.consumer = c
 	}
 }
 
@@ -92,7 +89,7 @@ func (r *receipts) take() []string {
 // delete deletes the receipts of the ids that still have a handler's record. The database may have gone back since.
 func (r *receipts) delete(ctx context.Context, tx *sql.Tx, ids []string) error {
 	c := r.consumer
-	recorded, err := r.recorder.RecordedAll(ctx, tx, c.cfg.Name, ids)
+	recorded, err := c.engine.RecordedAll(ctx, tx, c.cfg.Name, ids)
 	if err != nil {
 		return err
 	}

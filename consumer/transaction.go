@@ -52,12 +52,12 @@ func (t *transaction) run(ctx context.Context) error {
 		defer t.cancel(nil)
 	}
 	job := once.Job{
-		Dialect: c.outbox.Dialect(), Store: c.outbox.Store(), DB: c.outbox.DB(), Tries: once.Tries, GivesUp: t.givesUp,
+		Engine: c.engine, DB: c.outbox.DB(), Tries: once.Tries, GivesUp: t.givesUp,
 		Begin: t.begin, Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept, Glance: t.glance, Intact: t.intact,
 	}
 	handled, err := job.Do(ctx)
-	if !t.ran && err != nil && job.Dialect.Classify(err) == dialect.ReadOnly {
-		pool.Renew(ctx, job.Store, c.outbox.DB())
+	if !t.ran && err != nil && c.engine.Dialect.Classify(err) == dialect.ReadOnly {
+		pool.Renew(ctx, c.engine, c.outbox.DB())
 	}
 	switch {
 	case handled:
@@ -162,7 +162,7 @@ func (t *transaction) insert(ctx context.Context, tx dialect.Tx, ids []string) (
 		return nil, err
 	}
 	c := t.consumer
-	rest, err := sqlstore.RecordAll(ctx, c.outbox.Store(), tx, c.cfg.Name, ids[len(first):])
+	rest, err := c.engine.RecordAll(ctx, tx, c.cfg.Name, ids[len(first):])
 	return append(first, rest...), err
 }
 
@@ -205,12 +205,8 @@ func (c *Consumer) unlessStale(ctx context.Context) func(context.Context, *sql.T
 
 // forget deletes records of the inbox in tx, and reports whether any was missing.
 func (c *Consumer) forget(ctx context.Context, tx dialect.Tx, name string, ids []string) (missing bool, err error) {
-	verifier, ok := dialect.As[dialect.Verifier](c.outbox.Store())
-	if !ok {
-		return false, errors.ErrUnsupported
-	}
 	for part := range slices.Chunk(ids, dialect.MaxList) {
-		gone, err := verifier.Forget(ctx, tx, name, part)
+		gone, err := c.engine.Forget(ctx, tx, name, part)
 		if err != nil {
 			return false, err
 		}

@@ -6,7 +6,7 @@ package dialect
 //
 // Use As instead of a type assertion to find an optional interface such as
 // [Waker]. A wrapper then needs only Unwrap to keep every optional interface of
-// the store it wraps, except [Rounder].
+// the store it wraps, except [Rounder]. An outbox looks them up once, when it is made.
 func As[T any](s Store) (T, bool) {
 	for {
 		t, ok := s.(T)

@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqltx"
@@ -67,10 +68,9 @@ const (
 // Inbox recognises messages that were handled before. It is safe for concurrent
 // use.
 type Inbox struct {
-	dialect dialect.Dialect
-	store   dialect.Store
-	cfg     Config
-	made    time.Time
+	engine *engine.Engine
+	cfg    Config
+	made   time.Time
 }
 
 // New returns an inbox for an engine. It validates cfg and does no I/O; call
@@ -101,16 +101,16 @@ func New(d dialect.Dialect, cfg Config) (*Inbox, error) {
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return nil, fmt.Errorf("new inbox: %w: %w", outbox.ErrInvalid, err)
 	}
-	return &Inbox{dialect: d, store: store, cfg: cfg, made: time.Now()}, nil
+	return &Inbox{engine: engine.New(d, store), cfg: cfg, made: time.Now()}, nil
 }
 
 // Check verifies that the inbox table is readable. If the table is missing, the error
 // matches [outbox.ErrNotReady] and names the remedy.
 func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
-	_, err := in.store.Recorded(ctx, db, "outbox", "check")
-	if err != nil && in.dialect.Classify(err) == dialect.Missing {
+	_, err := in.engine.Store.Recorded(ctx, db, "outbox", "check")
+	if err != nil && in.engine.Dialect.Classify(err) == dialect.Missing {
 		return fmt.Errorf("inbox check (%s): %w: the table %q does not exist: run `outbox migrate%s`, call Migrate of an Outbox, or check schema and prefix",
-			in.dialect.Name(), outbox.ErrNotReady, in.cfg.Prefix+"_inbox", in.selector())
+			in.engine.Dialect.Name(), outbox.ErrNotReady, in.cfg.Prefix+"_inbox", in.selector())
 	}
 	return in.wrap("inbox check", err)
 }
@@ -149,13 +149,13 @@ func (in *Inbox) Handle(ctx context.Context, db *sql.DB, consumer, messageID str
 	}
 	return in.handle(ctx, db, once.Job{
 		Set: func(ctx context.Context, tx dialect.Tx) (bool, error) {
-			return in.store.Record(ctx, tx, consumer, messageID)
+			return in.engine.Store.Record(ctx, tx, consumer, messageID)
 		},
-		IsSet: func(ctx context.Context) (bool, error) { return in.store.Recorded(ctx, db, consumer, messageID) },
+		IsSet: func(ctx context.Context) (bool, error) { return in.engine.Store.Recorded(ctx, db, consumer, messageID) },
 		Kept: func(ctx context.Context, tx dialect.Tx) (bool, error) {
-			return once.Sees(ctx, in.store, tx, consumer, messageID)
+			return in.engine.Sees(ctx, tx, consumer, messageID)
 		},
-		Glance: func(ctx context.Context) bool { return once.Glance(ctx, in.store, db, consumer, messageID) },
+		Glance: func(ctx context.Context) bool { return in.engine.Glance(ctx, db, consumer, messageID) },
 	}, f)
 }
 
@@ -165,12 +165,11 @@ func (in *Inbox) handle(ctx context.Context, db *sql.DB, job once.Job, f func(ct
 		return false, fmt.Errorf("inbox handle: %w: db and handler are required", outbox.ErrInvalid)
 	}
 	var open *sql.Tx
-	job.Dialect = in.dialect
-	job.Store = in.store
+	job.Engine = in.engine
 	job.DB = db
 	job.Tries = in.cfg.Tries
 	job.Begin = func(ctx context.Context) (dialect.Tx, error) {
-		tx, end, err := dialect.Begin(ctx, in.dialect, db, in.cfg.TxOptions)
+		tx, end, err := dialect.Begin(ctx, in.engine.Dialect, db, in.cfg.TxOptions)
 		open = tx
 		return sqltx.Join(tx, end), err
 	}
@@ -186,7 +185,7 @@ func (in *Inbox) Record(ctx context.Context, tx outbox.Tx, consumer, messageID s
 	if err := checkNames(consumer, messageID); err != nil {
 		return false, fmt.Errorf("inbox record: %w", err)
 	}
-	fresh, err = in.store.Record(ctx, sqltx.Unwrap(tx), consumer, messageID)
+	fresh, err = in.engine.Store.Record(ctx, sqltx.Unwrap(tx), consumer, messageID)
 	return fresh, in.wrap("inbox record", err)
 }
 
@@ -195,7 +194,7 @@ func (in *Inbox) Recorded(ctx context.Context, db *sql.DB, consumer, messageID s
 	if err := checkNames(consumer, messageID); err != nil {
 		return false, fmt.Errorf("inbox recorded: %w", err)
 	}
-	recorded, err := in.store.Recorded(ctx, db, consumer, messageID)
+	recorded, err := in.engine.Store.Recorded(ctx, db, consumer, messageID)
 	return recorded, in.wrap("inbox recorded", err)
 }
 
@@ -222,8 +221,8 @@ func (in *Inbox) Purge(ctx context.Context, db *sql.DB, olderThan time.Duration,
 	if wait := in.cfg.ResumeGrace - time.Since(in.made); wait > 0 {
 		return 0, fmt.Errorf("inbox purge: %w: messages in flight when it stopped may be redelivered: purge again in %v", ErrResuming, wait.Round(time.Second))
 	}
-	n, err := batchsize.Run(ctx, in.dialect, in.store, purgeBatch, limit, func(n int) (int, error) {
-		return in.store.PurgeInbox(ctx, db, olderThan, n)
+	n, err := batchsize.Run(ctx, in.engine, purgeBatch, limit, func(n int) (int, error) {
+		return in.engine.Store.PurgeInbox(ctx, db, olderThan, n)
 	})
 	return n, in.wrap("inbox purge", err)
 }
@@ -233,7 +232,7 @@ func (in *Inbox) wrap(op string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return shell.AddressError(&outbox.Error{Op: op, Engine: in.dialect.Name(), Class: in.dialect.Classify(err), Err: err}, in.selector())
+	return shell.AddressError(&outbox.Error{Op: op, Engine: in.engine.Dialect.Name(), Class: in.engine.Dialect.Classify(err), Err: err}, in.selector())
 }
 
 func (in *Inbox) selector() string {

@@ -11,7 +11,6 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/once"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -72,10 +71,7 @@ func (in *Inbox) HandleNext(ctx context.Context, db *sql.DB, consumer, key strin
 			last, err := reviser.Advance(ctx, tx, consumer, dialect.Revision{Key: key, KeyHash: at.KeyHash})
 			return last >= revision, err
 		},
-		Glance: func(ctx context.Context) bool {
-			glancer, ok := dialect.As[optional.ProgressGlancer](in.store)
-			return ok && glancer.GlanceProgress(ctx, db, consumer, at)
-		},
+		Glance: func(ctx context.Context) bool { return in.engine.GlanceProgress(ctx, db, consumer, at) },
 	}, f)
 }
 
@@ -131,9 +127,9 @@ func advance(ctx context.Context, reviser dialect.Reviser, tx outbox.Tx, consume
 // revision checks a call's arguments.
 func (in *Inbox) revision(consumer, key string, number int64) (dialect.Revision, dialect.Reviser, error) {
 	at := dialect.Revision{Key: key, KeyHash: dialect.KeyHash(key), Number: number}
-	reviser, ok := dialect.As[dialect.Reviser](in.store)
-	if !ok {
-		return at, nil, fmt.Errorf("%s keeps no revisions: handle the message by its id: %w", in.dialect.Name(), errors.ErrUnsupported)
+	reviser := in.engine.Reviser
+	if reviser == nil {
+		return at, nil, fmt.Errorf("%s keeps no revisions: handle the message by its id: %w", in.engine.Dialect.Name(), errors.ErrUnsupported)
 	}
 	if err := checkName("consumer", "name the consumer", consumer, MaxConsumer); err != nil {
 		return at, nil, err

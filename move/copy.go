@@ -82,7 +82,7 @@ func (m *mover) copyTable(ctx context.Context) error {
 // target has already used those numbers. In that case the seqs are shifted up, because a relay on the target may have a
 // higher floor and would skip them. Once the lowest message is copied, no floor can rise above it.
 func (m *mover) shift(ctx context.Context, lowest int64) error {
-	if _, floors := dialect.As[dialect.Sweeper](m.to.box.Store()); floors {
+	if m.to.engine.Sweeper != nil {
 		last, err := get(ctx, m.to, m.to.db.LastSeq)
 		if err != nil {
 			return err

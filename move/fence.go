@@ -105,7 +105,7 @@ func (m *mover) release(ctx context.Context, s *side) error {
 }
 
 func (s *side) lanes(ctx context.Context) ([]dialect.LaneState, error) {
-	return get(ctx, s, func(ctx context.Context) ([]dialect.LaneState, error) { return s.viewer.ViewLanes(ctx, s.box.DB()) })
+	return get(ctx, s, func(ctx context.Context) ([]dialect.LaneState, error) { return s.engine.ViewLanes(ctx, s.box.DB()) })
 }
 
 func (s *side) hold(note string) step {

@@ -4,9 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-
-	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 // A copy of a database includes the move's state, so the state cannot tell a copy from its original. If both
@@ -25,9 +22,8 @@ func (m *mover) apart(context.Context) error {
 // unhidden refuses a target whose schema comes before the source's on the search path, since it would hide the source.
 func (m *mover) unhidden(ctx context.Context) error {
 	from, to := m.from.box, m.to.box
-	source, searches := dialect.As[optional.Searcher](from.Store())
-	target, alike := dialect.As[optional.Searcher](to.Store())
-	if !searches || !alike || from.Tables().Schema != "" || from.Tables().Prefix != to.Tables().Prefix {
+	source, target := m.from.engine.Searcher, m.to.engine.Searcher
+	if source == nil || target == nil || from.Tables().Schema != "" || from.Tables().Prefix != to.Tables().Prefix {
 		return nil
 	}
 	site, path, err := source.Path(ctx, from.DB())

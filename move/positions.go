@@ -3,7 +3,6 @@ package move
 import (
 	"context"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/position"
 )
 
@@ -11,13 +10,13 @@ import (
 // If either side has no table for them, the consumer goes on where its groups are.
 func (m *mover) copyPositions(ctx context.Context) error {
 	from, to := m.from, m.to
-	keeper, keeps := dialect.As[dialect.Keeper](to.box.Store())
-	if from.positions() == nil || !keeps {
+	keeper := to.engine.Keeper
+	if from.positions() == nil || keeper == nil {
 		return nil
 	}
 	entries, err := get(ctx, from, from.positions().Export)
 	if err != nil {
-		return from.unlessMissing(err)
+		return from.engine.UnlessAbsent(err)
 	}
 	for _, e := range entries {
 		err := to.do(ctx, func(ctx context.Context) error {
@@ -25,20 +24,12 @@ func (m *mover) copyPositions(ctx context.Context) error {
 			return err
 		})
 		if err != nil {
-			return to.unlessMissing(err)
+			return to.engine.UnlessAbsent(err)
 		}
 	}
 	return nil
 }
 
 func (s *side) positions() *position.Table {
-	return position.TableOf(s.box.Dialect(), s.box.Store(), s.box.DB())
-}
-
-// unlessMissing returns err, or nil if it is about a missing table.
-func (s *side) unlessMissing(err error) error {
-	if s.box.Dialect().Classify(err) == dialect.Missing {
-		return nil
-	}
-	return err
+	return position.TableOf(s.engine, s.box.DB())
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	limit "github.com/outbox-suite/outbox/internal/batchsize"
-	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // phase is the progress of one side of a move.
@@ -84,12 +84,8 @@ type side struct {
 	role   string
 	box    *outbox.Outbox
 	db     dialect.Move
-	viewer dialect.Viewer
+	engine *engine.Engine
 	cfg    Config
-	// entries holds the rules and the mark of handlers. It is nil if the engine has neither.
-	entries control.Table
-	// controller is nil if the engine has no rules.
-	controller dialect.Controller
 	// version is that of the schema, when the move last looked.
 	version int
 	// identity is empty if the outbox has none.
@@ -101,14 +97,11 @@ type side struct {
 }
 
 func newSide(role string, box *outbox.Outbox, cfg Config) (*side, error) {
-	mover, moves := dialect.As[dialect.Mover](box.Store())
-	viewer, views := dialect.As[dialect.Viewer](box.Store())
-	if !moves || !views {
+	e := engine.Of(box)
+	if e.Mover == nil || !e.Has.Viewer {
 		return nil, fmt.Errorf("%s cannot be the %s of a move: %w", box.Dialect().Name(), role, errors.ErrUnsupported)
 	}
-	entries, _ := dialect.As[control.Table](box.Store())
-	controller, _ := dialect.As[dialect.Controller](box.Store())
-	return &side{role: role, box: box, db: mover.Move(box.DB()), viewer: viewer, entries: entries, controller: controller, cfg: cfg}, nil
+	return &side{role: role, box: box, engine: e, db: e.Mover.Move(box.DB()), cfg: cfg}, nil
 }
 
 // answerTime is how much longer than Config.Wait an operation may take. It is long because some
@@ -144,7 +137,7 @@ func (s *side) do(ctx context.Context, op func(context.Context) error) error {
 }
 
 func (s *side) overLimit(ctx context.Context, err error) bool {
-	return limit.OverLimit(ctx, s.box.Store(), err)
+	return limit.OverLimit(ctx, s.engine, err)
 }
 
 // fit runs an operation on a whole table, and reports whether it was within the server's limits.
@@ -212,7 +205,7 @@ func (s *side) apply(ctx context.Context, change dialect.Change) (err error) {
 func (s *side) writeSome(ctx context.Context, records []dialect.Record, prepare func([]dialect.Record) dialect.Change) (rest []dialect.Record, err error) {
 	before := s.state
 	err = s.do(ctx, func(ctx context.Context) error {
-		return s.writes.Do(ctx, s.box.Store(), s.cfg.Batch, func(n int) error {
+		return s.writes.Do(ctx, s.engine, s.cfg.Batch, func(n int) error {
 			n = min(n, len(records))
 			rest = records[n:]
 			err := s.apply(ctx, prepare(slices.Clone(records[:n])))
@@ -276,7 +269,7 @@ func (s *side) clear(ctx context.Context, table dialect.Table) error {
 
 func (s *side) read(ctx context.Context, span dialect.Span, after *dialect.Record, rows int) (records []dialect.Record, err error) {
 	err = s.do(ctx, func(ctx context.Context) error {
-		return s.reads.Do(ctx, s.box.Store(), rows, func(n int) (err error) {
+		return s.reads.Do(ctx, s.engine, rows, func(n int) (err error) {
 			records, err = s.db.Read(ctx, span, after, dialect.Limit{Rows: n, Bytes: batchBytes})
 			return err
 		})

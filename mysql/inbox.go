@@ -12,10 +12,8 @@ import (
 )
 
 var (
-	_ optional.Recorder        = (*store)(nil)
-	_ optional.Interleaver     = (*store)(nil)
-	_ optional.Glancer         = (*store)(nil)
-	_ optional.ProgressGlancer = (*store)(nil)
+	_ optional.Interleaver = (*store)(nil)
+	_ optional.Glancer     = (*store)(nil)
 )
 
 // Record inserts the message id for the consumer. A duplicate fails only the statement and
@@ -28,12 +26,12 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 	return err == nil, err
 }
 
-// RecordAll implements [optional.Recorder].
+// RecordAll implements [optional.Builtin].
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	return sqlstore.RecordTogether(ctx, s, s.insertIDs, tx, consumer, ids)
 }
 
-// RecordedAll implements [optional.Recorder].
+// RecordedAll implements [optional.Builtin].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
 	args := []any{[]byte(consumer)}
 	for _, id := range ids {
@@ -94,7 +92,7 @@ func (s *store) Glance(ctx context.Context, db dialect.DB, consumer, id string) 
 	return glance(ctx, db, s.sql.recorded, []byte(consumer), []byte(id)) > 0
 }
 
-// GlanceProgress implements [optional.ProgressGlancer].
+// GlanceProgress implements [optional.Glancer].
 func (s *store) GlanceProgress(ctx context.Context, db dialect.DB, consumer string, at dialect.Revision) bool {
 	return glance(ctx, db, s.sql.progress, []byte(consumer), at.KeyHash, []byte(at.Key)) >= at.Number
 }

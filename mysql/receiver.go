@@ -10,9 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ optional.Reporter = (*store)(nil)
-
-// Report implements [optional.Reporter]. It waits only for the owner's row, so receivers cannot deadlock.
+// Report implements [optional.Builtin]. It waits only for the owner's row, so receivers cannot deadlock.
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	return deniedAsMissing(write(ctx, db, func(tx *sql.Tx) error {
 		if err := sqlstore.Exec(ctx, tx, s.sql.report, []byte(owner), []byte(text), []byte(text)); err != nil {
@@ -22,7 +20,7 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 	}))
 }
 
-// Reports implements [optional.Reporter].
+// Reports implements [optional.Builtin].
 func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {
 	list, err := sqlstore.List(ctx, db, read, sqlstore.ReportColumns, s.sql.reports)
 	return list, deniedAsMissing(err)

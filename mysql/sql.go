@@ -13,7 +13,9 @@ const (
 	notErased = `headers <> ` + erased
 )
 
-// SQL implements [optional.Describer].
+var _ optional.Builtin = (*store)(nil)
+
+// SQL implements [optional.Builtin].
 func (s *store) SQL() optional.SQL {
 	const primary = " FORCE INDEX (PRIMARY)"
 	return optional.SQL{

@@ -17,6 +17,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
 )
@@ -57,7 +58,7 @@ func TestOverLimit(t *testing.T) {
 	} {
 		for _, n := range numbers {
 			err := fmt.Errorf("purge: %w", network.NewOracleError(n))
-			if got, class := batchsize.OverLimit(t.Context(), bound(t, usual), err), oracle.New().Classify(err); got != want || class == dialect.Other {
+			if got, class := batchsize.OverLimit(t.Context(), engine.New(nil, bound(t, usual)), err), oracle.New().Classify(err); got != want || class == dialect.Other {
 				t.Errorf("ORA-%05d: OverLimit is %t and the class %v, want %t and a known class", n, got, class, want)
 			}
 		}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -26,9 +25,7 @@ func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID
 	return recorded, err
 }
 
-var _ optional.Recorder = (*store)(nil)
-
-// RecordAll implements [optional.Recorder].
+// RecordAll implements [optional.Builtin].
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	return sqlstore.RecordTogether(ctx, s, s.insertIDs, tx, consumer, ids)
 }
@@ -54,7 +51,7 @@ func inboxArgs(consumer string, ids []string) []any {
 	return arrayArgs([]any{repeat(raw(consumer), len(ids)), messageIDs}, 0, len(ids))
 }
 
-// RecordedAll implements [optional.Recorder].
+// RecordedAll implements [optional.Builtin].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
 	tuple := func(id string) []any { return []any{raw(id)} }
 	old, err := queryList(ctx, tx, sqlstore.One[string], s.sql.recordedAll, []any{raw(consumer)}, ids, tuple)

@@ -9,16 +9,14 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ optional.Meter = (*store)(nil)
-
 // readsSQL follows Oracle's documentation and has never run on Oracle.
 const readsSQL = `SELECT s.value FROM v$mystat s JOIN v$statname n ON n.statistic# = s.statistic#
 WHERE n.name = 'session logical reads'`
 
-// Unit implements [optional.Meter].
+// Unit implements [optional.Builtin].
 func (*store) Unit() optional.Unit { return optional.Unit{Name: "blocks"} }
 
-// Reads implements [optional.Meter].
+// Reads implements [optional.Builtin].
 func (*store) Reads(ctx context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
 	return sqlstore.Across(do, func() (blocks int64, err error) {
 		if err := conn.QueryRowContext(ctx, readsSQL).Scan(&blocks); err != nil {

@@ -5,13 +5,10 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ optional.Catalog = (*store)(nil)
-
-// Neighbors implements [optional.Catalog].
+// Neighbors implements [optional.Builtin].
 func (s *store) Neighbors(ctx context.Context, db dialect.DB) ([]string, error) {
 	names, err := sqlstore.List(ctx, db, read, sqlstore.One[string], s.sql.neighbors, fold(s.tables.Schema))
 	for i, name := range names {

@@ -10,9 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ optional.Reporter = (*store)(nil)
-
-// Report implements [optional.Reporter]. It skips old reports that are locked.
+// Report implements [optional.Builtin]. It skips old reports that are locked.
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	return sqlstore.InPlace(ctx, db, s.write, s.placed, func(tx *sql.Tx, own *store) error {
 		err := sqlstore.Exec(ctx, tx, own.sql.deleteReport, raw(owner))
@@ -26,7 +24,7 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 	})
 }
 
-// Reports implements [optional.Reporter].
+// Reports implements [optional.Builtin].
 func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {
 	columns := func(r *optional.Report) []any {
 		return []any{textColumn{&r.Owner}, textColumn{&r.Text}, sqlstore.Duration(&r.Seen)}

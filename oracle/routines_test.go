@@ -7,6 +7,7 @@ import (
 	driver "github.com/sijms/go-ora/v2"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
@@ -15,7 +16,7 @@ import (
 // TestRoutinesScript compares the routines and their grants with the golden file, using names that need quoting.
 func TestRoutinesScript(t *testing.T) {
 	store := bound(t, dialect.Tables{Schema: `Odd 'x'`, Prefix: "o'clock", Lanes: storetest.GoldenLanes})
-	e, _ := sqlroutine.Of(store)
+	e, _ := sqlroutine.Of(engine.New(nil, store))
 	_, grants, _ := strings.Cut(store.(dialect.Granter).Grants(), "\n-- The routines")
 	var l peek.Listing
 	l.Add("routines", sqlroutine.Script(e, "")+"\n-- The routines"+grants)
@@ -24,7 +25,7 @@ func TestRoutinesScript(t *testing.T) {
 
 // TestRoutinesPassTheClients checks that neither go-ora nor SQL*Plus misreads the routines' text.
 func TestRoutinesPassTheClients(t *testing.T) {
-	e, _ := sqlroutine.Of(bound(t, usual))
+	e, _ := sqlroutine.Of(engine.New(nil, bound(t, usual)))
 	for _, r := range e.All {
 		if *peek.Field[bool](driver.NewStmt(r.Create[0], nil), "_hasReturnClause") {
 			t.Errorf("go-ora takes a RETURN and an INTO of %s for a clause that returns values", r.Name)

@@ -15,7 +15,9 @@ const (
 	notErased = `(headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> ` + erased + `)`
 )
 
-// SQL implements [optional.Describer].
+var _ optional.Builtin = (*store)(nil)
+
+// SQL implements [optional.Builtin].
 func (s *store) SQL() optional.SQL {
 	return optional.SQL{
 		Read: read, Write: s.write, LockLane: s.lockLane, Promote: s.promote, Classify: engine{}.Classify, Denied: isDenied,

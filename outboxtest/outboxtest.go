@@ -32,8 +32,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 )
@@ -115,11 +115,7 @@ func consumerOf(ctx context.Context, o *outbox.Outbox) string {
 	if o == nil {
 		return ""
 	}
-	c, ok := dialect.As[control.Table](o.Store())
-	if !ok {
-		return ""
-	}
-	state, _ := control.Read(ctx, c, o.DB()) // the relay reports what is wrong with the database
+	state, _ := control.Read(ctx, engine.Of(o).Table, o.DB()) // the relay reports what is wrong with the database
 	return state.Handlers.Consumer
 }
 

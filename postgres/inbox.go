@@ -17,7 +17,6 @@ import (
 )
 
 var (
-	_ optional.Recorder    = (*store)(nil)
 	_ optional.Interleaver = (*store)(nil)
 	_ optional.Tracker     = (*store)(nil)
 )
@@ -46,7 +45,7 @@ func canQuery(tx dialect.Tx) bool {
 	return false
 }
 
-// RecordAll implements [optional.Recorder].
+// RecordAll implements [optional.Builtin].
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	txID := cmp.Or(sqltx.AskedID(ctx), new(int64))
 	args := boundArgs(ctx, consumer, ids)
@@ -89,7 +88,7 @@ func (*store) NoTransaction(err error) bool {
 // Interleaves implements [optional.Interleaver]. While rows are open, pgx refuses [store.Survives] without sending it.
 func (*store) Interleaves(db *sql.DB) bool { return isPgx(db) }
 
-// RecordedAll implements [optional.Recorder].
+// RecordedAll implements [optional.Builtin].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
 	old, err := query(ctx, tx, sqlstore.One[string], s.sql.recordedAll, boundArgs(ctx, consumer, ids)...)
 	return sqlstore.Among(ids, old), err

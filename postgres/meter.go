@@ -8,8 +8,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/optional"
 )
 
-var _ optional.Meter = (*store)(nil)
-
 const markSQL = `
 -- Scans a catalog that nothing else reads. Its count of scans shows whether the session has
 -- flushed its counters, which it does between transactions, at most twice a second.
@@ -30,10 +28,10 @@ FROM (
     UNION ALL SELECT indexrelid FROM pg_catalog.pg_index WHERE indrelid IN (SELECT id FROM heaps)
 ) AS relations`
 
-// Unit implements [optional.Meter]. Dead index entries are counted too, at least through the pages that hold them.
+// Unit implements [optional.Builtin]. Dead index entries are counted too, at least through the pages that hold them.
 func (*store) Unit() optional.Unit { return optional.Unit{Name: "pages and rows of that table"} }
 
-// Reads implements [optional.Meter].
+// Reads implements [optional.Builtin].
 func (s *store) Reads(ctx context.Context, conn *sql.Conn, table string, do func()) (int64, error) {
 	v, err := s.variant(ctx, conn)
 	if err != nil {

@@ -4,17 +4,14 @@ import (
 	"context"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
-
-var _ optional.Catalog = (*store)(nil)
 
 const neighborsSQL = `SELECT c.relname FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 WHERE c.relkind = 'r' AND c.relname ~ '_(meta|parked)$'
 AND (n.nspname = $1::text OR $1::text = '' AND pg_catalog.pg_table_is_visible(c.oid))`
 
-// Neighbors implements [optional.Catalog].
+// Neighbors implements [optional.Builtin].
 func (s *store) Neighbors(ctx context.Context, db dialect.DB) ([]string, error) {
 	return sqlstore.Query(ctx, db, sqlstore.One[string], neighborsSQL, s.tables.Schema)
 }

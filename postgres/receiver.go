@@ -9,9 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ optional.Reporter = (*store)(nil)
-
-// Report implements [optional.Reporter]. It takes two statements for the same reason as [store.Announce].
+// Report implements [optional.Builtin]. It takes two statements for the same reason as [store.Announce].
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	if err := run(ctx, s.confined(db), s.sql.report, owner, text); err != nil {
 		return err
@@ -19,7 +17,7 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 	return run(ctx, s.confined(db), s.sql.purgeReports, sqlstore.Micros(keep))
 }
 
-// Reports implements [optional.Reporter].
+// Reports implements [optional.Builtin].
 func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {
 	return query(ctx, s.confined(db), sqlstore.ReportColumns, s.sql.reports)
 }

@@ -12,7 +12,9 @@ import (
 
 const erased = `'` + sqlkey.Erased + `'`
 
-// SQL implements [optional.Describer].
+var _ optional.Builtin = (*store)(nil)
+
+// SQL implements [optional.Builtin].
 func (s *store) SQL() optional.SQL {
 	return optional.SQL{
 		Read: s.repairTx, Write: s.repairTx, Promote: s.promote, Classify: engine{}.Classify, Denied: isDenied,

@@ -12,7 +12,6 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
@@ -20,7 +19,7 @@ import (
 // record records the ids in the inbox, and returns the first message of each new one.
 func (r *Receiver) record(ctx context.Context, tx *sql.Tx, messages []message) ([]outbox.Message, error) {
 	ids, first := sqlstore.LockOrder(len(messages), func(i int) string { return messages[i].ID.String() })
-	isNew, err := sqlstore.RecordAll(ctx, r.outbox.Store(), tx, frozen.Receipts, ids)
+	isNew, err := r.engine.RecordAll(ctx, tx, frozen.Receipts, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -44,8 +43,7 @@ func (r *Receiver) record(ctx context.Context, tx *sql.Tx, messages []message) (
 // dropRecorded clears isNew for the ids that are recorded under any of the names. It asks only about those that are still
 // new. A handler may be recording one of the others, and without snapshots a read would wait for it.
 func (r *Receiver) dropRecorded(ctx context.Context, tx *sql.Tx, names, ids []string, isNew []bool) error {
-	recorder, ok := dialect.As[optional.Recorder](r.outbox.Store())
-	if !ok {
+	if !r.engine.Has.Builtin {
 		return nil
 	}
 	for _, name := range names {
@@ -60,7 +58,7 @@ func (r *Receiver) dropRecorded(ctx context.Context, tx *sql.Tx, names, ids []st
 		if len(asked) == 0 {
 			return nil
 		}
-		recorded, err := recorder.RecordedAll(ctx, tx, name, asked)
+		recorded, err := r.engine.RecordedAll(ctx, tx, name, asked)
 		if err != nil {
 			return err
 		}
@@ -80,7 +78,7 @@ func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uui
 	defer cancel()
 	found = make(map[uuid.UUID]bool)
 	names := frozen.ConsumerNames(r.outbox.Tables().Prefix, r.cfg.Name)
-	if _, ok := dialect.As[optional.Recorder](r.outbox.Store()); !ok || len(some) == 1 {
+	if !r.engine.Has.Builtin || len(some) == 1 {
 		for _, id := range some {
 			found[id], err = r.recordedUnder(ctx, names, id)
 			if err != nil {

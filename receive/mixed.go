@@ -32,8 +32,7 @@ func hasReceived(reports []outbox.ReceiverState) bool {
 // [dialect.Sampler] that keeps no reports gets one at every start.
 func (r *Receiver) mayBeNew(reports []outbox.ReceiverState, err error) bool {
 	if errors.Is(err, errors.ErrUnsupported) {
-		_, samples := dialect.As[dialect.Sampler](r.outbox.Store())
-		return samples
+		return r.engine.Has.Sampler
 	}
 	return err == nil && !hasReceived(reports)
 }
@@ -76,8 +75,8 @@ func (r *Receiver) oneReady(ctx context.Context) ([]uuid.UUID, error) {
 // read to a relay's, which loads the payload and may wait for the lane.
 func (r *Receiver) firstReady(ctx context.Context, lane int) ([]uuid.UUID, error) {
 	store, db := r.outbox.Store(), r.outbox.DB()
-	if finder, ok := dialect.As[dialect.ReadyDiscarder](store); ok {
-		found, err := finder.FindReady(ctx, db, dialect.Filter{All: true}, lane, 0, 1)
+	if r.engine.Has.ReadyDiscarder {
+		found, err := r.engine.FindReady(ctx, db, dialect.Filter{All: true}, lane, 0, 1)
 		if len(found) == 0 {
 			return nil, err
 		}
@@ -105,28 +104,18 @@ func (r *Receiver) reportMixed(ctx context.Context, lately time.Duration) error 
 
 // settledWithin returns the first few messages that were published within the last d.
 func (r *Receiver) settledWithin(ctx context.Context, d time.Duration) (ids []uuid.UUID, _ error) {
-	sampler, ok := dialect.As[dialect.Sampler](r.outbox.Store())
-	if !ok {
-		return nil, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	published, err := sampler.ViewPublished(ctx, r.outbox.DB(), d, pageSize)
+	published, err := r.engine.ViewPublished(ctx, r.outbox.DB(), d, pageSize)
 	for _, id := range published {
 		ids = append(ids, id)
 	}
 	return ids, r.wrap(findOutgoing, err)
 }
 
-// messageViewer is what [dialect.Sampler] and [dialect.Viewer] have in common.
-type messageViewer interface {
-	ViewMessage(ctx context.Context, db dialect.DB, id [16]byte) ([]dialect.Standing, error)
-}
-
 // anyOutgoing reports whether any of the messages is known to have been enqueued, and not received.
 func (r *Receiver) anyOutgoing(ctx context.Context, ids []uuid.UUID) (bool, error) {
-	viewer, ok := dialect.As[messageViewer](r.outbox.Store())
-	if !ok {
+	if !r.engine.Has.Sampler && !r.engine.Has.Viewer {
 		return false, nil
 	}
 	arrived, err := r.inInbox(ctx, ids)
@@ -137,7 +126,7 @@ func (r *Receiver) anyOutgoing(ctx context.Context, ids []uuid.UUID) (bool, erro
 		if arrived[id] {
 			continue
 		}
-		rows, err := viewer.ViewMessage(ctx, r.outbox.DB(), id)
+		rows, err := r.engine.Sampler.ViewMessage(ctx, r.outbox.DB(), id)
 		if err != nil {
 			return false, r.wrap(findOutgoing, err)
 		}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -68,7 +67,7 @@ func (r *Receiver) checkOther(ctx context.Context, origin *outbox.Outbox) error 
 	if err != nil {
 		return err
 	}
-	if _, storesID := dialect.As[dialect.Identifier](r.outbox.Store()); storesID && target.Identity == "" {
+	if r.engine.Identifier != nil && target.Identity == "" {
 		return shell.AddressError(errNoID, shell.Selector(r.outbox.Tables()))
 	}
 	own, err := origin.Inspect(ctx) // last, so that a migration in between cannot hide a match

@@ -48,7 +48,7 @@ func (r *Receiver) storeError(ctx context.Context, op string, err error) error {
 		return err
 	}
 	if r.outbox.Dialect().Classify(err) == dialect.ReadOnly {
-		pool.Renew(ctx, r.outbox.Store(), r.outbox.DB())
+		pool.Renew(ctx, r.engine, r.outbox.DB())
 	}
 	return r.wrap(op, err)
 }

@@ -216,7 +216,7 @@ func TestCreatingAndDeletingAPosition(t *testing.T) {
 
 func TestOlderReceiverMakesPositionsStale(t *testing.T) {
 	f := positioned(t)
-	reporter, _ := dialect.As[optional.Reporter](f.o.Store())
+	reporter, _ := dialect.As[optional.Builtin](f.o.Store())
 	report := func(text string) { f.must(reporter.Report(t.Context(), f.o.DB(), "old", text, time.Hour)) }
 	report(`{"consumer":"outbox"}`)
 	if f.position().Stale {

@@ -74,6 +74,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/position"
 )
 
@@ -157,6 +158,7 @@ type Receiver struct {
 	cfg    Config
 	log    *slog.Logger
 	outbox *outbox.Outbox
+	engine *engine.Engine
 	// writer is the same outbox with the receiver's limits. It adds no headers and no revisions.
 	writer    *outbox.Outbox
 	positions *position.Durable
@@ -208,11 +210,12 @@ func New(o *outbox.Outbox, cfg Config) (*Receiver, error) {
 		return nil, err
 	}
 	log := cfg.Logger.With("consumer", cfg.Name)
-	warnUnguarded(log, o.Store())
+	e := engine.Of(o)
+	warnUnguarded(log, e)
 	return &Receiver{
-		cfg: cfg, log: log, outbox: o, writer: writer, reportNow: make(chan struct{}, 1),
+		cfg: cfg, log: log, outbox: o, engine: e, writer: writer, reportNow: make(chan struct{}, 1),
 		witness:   witness{checking: make(chan struct{}, 1)},
-		positions: position.NewDurable(position.TableOf(o.Dialect(), o.Store(), o.DB()), cfg.Owner, log),
+		positions: position.NewDurable(position.TableOf(e, o.DB()), cfg.Owner, log),
 		state:     outbox.ReceiverState{Owner: cfg.Owner, Consumer: cfg.Name, Waiting: -1},
 	}, nil
 }

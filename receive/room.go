@@ -52,7 +52,7 @@ func (r *Receiver) countRoom(ctx context.Context, wasFull bool) (int, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	stats, limit, err := r.counts.Stats(ctx, r.outbox.Store(), r.outbox.DB(), int64(r.cfg.MaxBacklog))
+	stats, limit, err := r.counts.Stats(ctx, r.engine, r.outbox.DB(), int64(r.cfg.MaxBacklog))
 	if err != nil {
 		return 0, r.wrap("count the backlog", err)
 	}

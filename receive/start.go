@@ -8,14 +8,21 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/startup"
 )
 
 // warnUnguarded names each guard that the engine lacks.
-func warnUnguarded(log *slog.Logger, store dialect.Store) {
-	startup.WarnWithout[dialect.Keeper](log, store, "the receiver keeps no position, so a failover, a restore or a vanished group can lose messages")
-	startup.WarnWithout[dialect.Sampler](log, store, "a consumer with a producer's prefix can take its outgoing messages")
-	startup.WarnWithout[dialect.Identifier](log, store, "a relay that publishes into its own outbox can lose its messages")
+func warnUnguarded(log *slog.Logger, e *engine.Engine) {
+	if e.Keeper == nil {
+		startup.WarnWithout(log, "Keeper", "the receiver keeps no position, so a failover, a restore or a vanished group can lose messages")
+	}
+	if !e.Has.Sampler {
+		startup.WarnWithout(log, "Sampler", "a consumer with a producer's prefix can take its outgoing messages")
+	}
+	if e.Identifier == nil {
+		startup.WarnWithout(log, "Identifier", "a relay that publishes into its own outbox can lose its messages")
+	}
 }
 
 // prepare checks the outbox, recalls the consumer's past, and returns the source at its start.

@@ -3,15 +3,16 @@ package receive
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/position"
-	"github.com/outbox-suite/outbox/internal/reports"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/text"
 )
@@ -146,15 +147,11 @@ func (r *Receiver) Close() error {
 
 // report writes the state to the database. Receiving does not depend on it, so a failure is only logged, once.
 func (r *Receiver) report(ctx context.Context) {
-	reporter, ok := reports.Of(r.outbox.Store())
-	if !ok {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, reportEvery)
 	defer cancel()
 	tracking := position.Tracking{Tracks: !r.positions.InMemory()}
-	err := reporter.Report(ctx, r.outbox.DB(), r.cfg.Owner, reportText(r.State(), tracking), reportKept)
-	if err == nil || ctx.Err() != nil {
+	err := r.engine.Report(ctx, r.outbox.DB(), r.cfg.Owner, reportText(r.State(), tracking), reportKept)
+	if err == nil || ctx.Err() != nil || errors.Is(err, engine.ErrLacks) {
 		return
 	}
 	class := r.outbox.Dialect().Classify(err)

@@ -63,7 +63,7 @@ func (r *Receiver) store(ctx context.Context, b batch) error {
 	for rest := b.messages; len(rest) > 0; {
 		var part []message
 		var fresh []outbox.Message
-		err := r.batches.Do(ctx, r.outbox.Store(), min(Batch, dialect.MaxList), func(most int) (err error) {
+		err := r.batches.Do(ctx, r.engine, min(Batch, dialect.MaxList), func(most int) (err error) {
 			part = firstPart(rest, most)
 			last := b.complete && len(part) == len(rest)
 			fresh, err = r.storePart(ctx, part, passage, last)
@@ -150,7 +150,7 @@ func (r *Receiver) retry(ctx context.Context, run func() error) error {
 
 // isConflict reports whether the same transaction may succeed at once.
 func (r *Receiver) isConflict(ctx context.Context, err error) bool {
-	return r.outbox.Dialect().Classify(err) == dialect.Conflict && !batchsize.OverLimit(ctx, r.outbox.Store(), err)
+	return r.outbox.Dialect().Classify(err) == dialect.Conflict && !batchsize.OverLimit(ctx, r.engine, err)
 }
 
 // write runs the transaction once, and returns the messages that were new. Move may be nil.
@@ -198,6 +198,6 @@ func (r *Receiver) wrap(op string, err error) error {
 		return fmt.Errorf("%s: %w", op, err)
 	}
 	d := r.outbox.Dialect()
-	err = &outbox.Error{Op: op, Engine: d.Name(), Class: d.Classify(err), Err: pool.Explain(r.outbox.Store(), r.outbox.DB(), err)}
+	err = &outbox.Error{Op: op, Engine: d.Name(), Class: d.Classify(err), Err: pool.Explain(r.engine, r.outbox.DB(), err)}
 	return shell.AddressError(err, shell.Selector(r.outbox.Tables()))
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/shell"
@@ -20,7 +19,6 @@ import (
 
 // admission is what a relay knows about its right to serve the outbox.
 type admission struct {
-	table   control.Table                     // holds the mark; nil if the engine keeps no entries
 	reached atomic.Pointer[handling.Consumer] // the consumer that a call has reached
 
 	mu       sync.Mutex
@@ -55,10 +53,7 @@ func isRefusal(err error) bool { return errors.As(err, new(refusedError)) }
 // matches [outbox.ErrNotReady]. [Relay.Run] calls Admit, and each poll repeats the check. So only a caller
 // of [Relay.Drain] needs it, to learn of a refusal before there is work.
 func (r *Relay) Admit(ctx context.Context) error {
-	if r.admission.table == nil {
-		return nil
-	}
-	state, err := control.Read(ctx, r.admission.table, r.db)
+	state, err := control.Read(ctx, r.engine.Table, r.db)
 	if err != nil {
 		return nil //nolint:nilerr // the first poll decides
 	}
@@ -67,17 +62,11 @@ func (r *Relay) Admit(ctx context.Context) error {
 
 // admitUnstamped reads the mark after each poll of an engine that has no stamp. Unlike Admit, it fails if the read does.
 func (r *Relay) admitUnstamped(ctx context.Context) error {
-	if r.admission.table == nil {
-		return nil
+	state, err := control.Read(ctx, r.engine.Table, r.db)
+	if err != nil {
+		return r.engine.UnlessAbsent(err)
 	}
-	state, err := control.Read(ctx, r.admission.table, r.db)
-	if err == nil {
-		return r.admit(ctx, state.Handlers)
-	}
-	if r.classify(err) == dialect.Missing {
-		return nil
-	}
-	return err
+	return r.admit(ctx, state.Handlers)
 }
 
 // admit decides whether the relay may serve an outbox with the given mark.
@@ -162,11 +151,11 @@ func (r *Relay) mark(ctx context.Context, found, own control.Handlers) {
 	if done || time.Now().Before(a.markAt) {
 		return
 	}
-	err := found.Replace(ctx, a.table, r.db, own)
+	err := found.Replace(ctx, r.engine.Table, r.db, own)
 	switch {
 	case err == nil:
 		a.marked = true
-	case r.classify(err) == dialect.Missing: // the user may only read the table
+	case r.engine.Absent(err): // the user may only read it
 		a.markAt = time.Now().Add(recheckEvery)
 	default:
 		r.erred(ctx, "mark handlers", err)

@@ -35,7 +35,7 @@ func (d *driver) confirm() {
 		ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease/3)
 		defer cancel()
 		err := r.connected(ctx, func(ctx context.Context) error {
-			return control.Confirm(ctx, r.controller, r.roster, r.db, d.cfg.Owner, f)
+			return control.Confirm(ctx, r.engine, r.db, d.cfg.Owner, f)
 		})
 		return func() {
 			c.running = false
@@ -85,6 +85,6 @@ func (r *Relay) leave(ctx context.Context) {
 	if r.confirmation.last != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.cfg.Grace, time.Second))
 		defer cancel()
-		_ = control.Leave(ctx, r.controller, r.db, r.cfg.Owner)
+		_ = control.Leave(ctx, r.engine.Controller, r.db, r.cfg.Owner)
 	}
 }

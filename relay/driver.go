@@ -126,7 +126,7 @@ func (d *driver) checkFailover() {
 // readHorizon reads a horizon if one is due.
 func (d *driver) readHorizon(backlog bool) {
 	r := d.relay
-	if r.sweeper == nil {
+	if r.engine.Sweeper == nil {
 		return
 	}
 	query, ok := r.floors.Next(d.now, backlog)
@@ -135,7 +135,7 @@ func (d *driver) readHorizon(backlog bool) {
 	}
 	var found *dialect.Horizon
 	d.query(d.stop, "horizon", func(ctx context.Context) error {
-		h, err := r.sweeper.Horizon(ctx, r.db, query.Above)
+		h, err := r.engine.Sweeper.Horizon(ctx, r.db, query.Above)
 		if err == nil {
 			found = &h
 		}

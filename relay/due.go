@@ -38,7 +38,7 @@ func (d *driver) readDue(h *hold, reserved window.Load) {
 		if !held {
 			return nil
 		}
-		rows, err := r.store.Due(ctx, r.db, h.lease.Lane, limit)
+		rows, err := r.engine.Store.Due(ctx, r.db, h.lease.Lane, limit)
 		return r.takeRows(ctx, f, limit, rows, err)
 	}, func(err error) {
 		if !held {
@@ -142,8 +142,8 @@ func (d *driver) skipHidden(f *fetch, limit *dialect.Limit) {
 // surface moves due scheduled messages to the ready table. It only reports an error, such as a
 // lock timeout, so that the lane continues with its other messages.
 func (r *Relay) surface(ctx context.Context, lease dialect.Lease) (moved int, held, more bool) {
-	err := r.surfaces.Do(ctx, r.store, r.cfg.Batch, func(limit int) (err error) {
-		moved, held, err = r.store.Surface(ctx, r.db, lease, limit)
+	err := r.surfaces.Do(ctx, r.engine, r.cfg.Batch, func(limit int) (err error) {
+		moved, held, err = r.engine.Store.Surface(ctx, r.db, lease, limit)
 		more = moved == limit
 		return err
 	})

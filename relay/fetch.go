@@ -92,7 +92,7 @@ func (d *driver) readReady(h *hold, reserved window.Load) {
 		h.reader.skippedRows()
 	}
 	d.query(h.publishing, "read ready", func(ctx context.Context) error {
-		rows, err := r.store.Ready(ctx, r.db, h.lease.Lane, f.mark.Of(h.lease.Lane), limit)
+		rows, err := r.engine.Store.Ready(ctx, r.db, h.lease.Lane, f.mark.Of(h.lease.Lane), limit)
 		return r.takeRows(ctx, f, limit, rows, err)
 	}, func(err error) {
 		added := d.finishRead(f, err)
@@ -101,7 +101,7 @@ func (d *driver) readReady(h *hold, reserved window.Load) {
 		case skipsKeys && added == 0:
 			wait := min(skipFactor*d.now.Sub(f.began), maxShortWait)
 			h.reader.starve(d.now.Add(wait))
-		case gotAll && r.rounder != nil && h.lane.pins.none():
+		case gotAll && r.engine.Rounder != nil && h.lane.pins.none():
 			h.reader.joinRounds()
 		default:
 			h.reader.readSingly()
@@ -126,7 +126,7 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 	var more []int // the lanes that have more rows
 	d.query(d.stop, "read ready", func(ctx context.Context) (err error) {
 		var rows []dialect.Row
-		rows, more, err = r.rounder.ReadRound(ctx, r.db, round)
+		rows, more, err = r.engine.Rounder.ReadRound(ctx, r.db, round)
 		for i := range rows {
 			f := fetches[rows[i].Lane]
 			f.items = appendItems(f.items, rows[i:i+1])

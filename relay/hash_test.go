@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -46,7 +47,7 @@ func withOneLane(t *testing.T, f func(t *testing.T, m *memory, o *outbox.Outbox)
 // hashWarning returns the id of the message that status would warn of, or "".
 func hashWarning(t *testing.T, o *outbox.Outbox) string {
 	t.Helper()
-	if wrong, _, ok := control.LastWrongHash(t.Context(), o.Store(), o.DB()); ok {
+	if wrong, _, ok := control.LastWrongHash(t.Context(), engine.Of(o), o.DB()); ok {
 		return wrong.ID
 	}
 	return ""

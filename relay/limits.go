@@ -21,7 +21,7 @@ func (r *Relay) fitting(load window.Load) window.Load {
 // shrink checks whether err means that an operation on this many rows exceeded the server's limit. If so,
 // it makes later reads smaller and returns errTooLarge. Otherwise it returns err.
 func (r *Relay) shrink(ctx context.Context, rows int, err error) error {
-	if rows <= 1 || !batchsize.OverLimit(ctx, r.store, err) {
+	if rows <= 1 || !batchsize.OverLimit(ctx, r.engine, err) {
 		return err
 	}
 	r.size.Shrink(rows)

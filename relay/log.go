@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/quota"
 	"github.com/outbox-suite/outbox/internal/shell"
@@ -44,7 +45,7 @@ type Log struct {
 	flags    string // for suggested commands
 	remedy   string // for a wrong hash
 	classify func(error) dialect.Class
-	store    dialect.Store
+	limits   dialect.Limited
 	outage   outage
 	repeats  repeats
 }
@@ -60,8 +61,8 @@ func NewLog(o *outbox.Outbox, cfg LogConfig) *Log {
 	}
 	return &Log{
 		flags: flags,
-		log:   cfg.Logger, keys: cfg.Keys, engine: o.Dialect().Name(), remedy: sqlroutine.HashRemedy(o.Store(), o.Tables().Prefix),
-		classify: o.Dialect().Classify, store: o.Store(), repeats: repeats{log: cfg.Logger},
+		log:   cfg.Logger, keys: cfg.Keys, engine: o.Dialect().Name(), remedy: sqlroutine.HashRemedy(engine.Of(o), o.Tables().Prefix),
+		classify: o.Dialect().Classify, limits: engine.Of(o), repeats: repeats{log: cfg.Logger},
 	}
 }
 
@@ -94,7 +95,7 @@ func (l *Log) Observe(e Event) {
 		log(slog.LevelInfo, "database is ready again")
 	case Pinned:
 		line := "a constraint keeps the message in the outbox: drop it, and refer to messages without a foreign key"
-		if batchsize.OverLimit(context.Background(), l.store, e.Err) {
+		if batchsize.OverLimit(context.Background(), l.limits, e.Err) {
 			line = "the server's limit keeps the message in the outbox: end what locks its row, or raise the limit for the relay's user"
 		}
 		l.repeats.add(lineKind{slog.LevelError, line, ""}, append(l.message(e.Message), "published", e.Published, "error", e.Err)...)
@@ -242,7 +243,7 @@ func (l *Log) failed(message, op string, err error, args ...any) {
 	}
 	// Exceeding the server's limit is no outage, since the server has answered. Exclude our own
 	// deadline, which may cause the same error code.
-	if batchsize.OverLimit(context.Background(), l.store, err) && !errors.Is(err, context.DeadlineExceeded) {
+	if batchsize.OverLimit(context.Background(), l.limits, err) && !errors.Is(err, context.DeadlineExceeded) {
 		k.message = "database operation is over the server's limit"
 		k.detail = op
 	}

@@ -30,7 +30,7 @@ func (d *driver) peersMatter() bool {
 // readPeers reads the list of running relays while it matters, at most once per turn.
 func (d *driver) readPeers() {
 	r := d.relay
-	if r.roster == nil || d.ending || !d.now.After(r.peers.readAt) {
+	if !r.engine.Has.Roster || d.ending || !d.now.After(r.peers.readAt) {
 		return
 	}
 	if !d.peersMatter() {
@@ -42,7 +42,7 @@ func (d *driver) readPeers() {
 	d.start(func() func() {
 		ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease)
 		defer cancel()
-		list, err := r.roster.Relays(ctx, r.db)
+		list, err := r.engine.Relays(ctx, r.db)
 		// This relay need not be listed, since its first heartbeat may be under way.
 		others := slices.ContainsFunc(list, func(e dialect.RelayState) bool {
 			return e.Owner != d.cfg.Owner && !control.IsOldReport(e)

@@ -61,7 +61,7 @@ func (d *driver) holdsAll() bool {
 	if slices.ContainsFunc(d.holds, func(h *hold) bool { return h.closed() }) {
 		return false // a round does not read a closed lane
 	}
-	return d.relay.rounder != nil && len(d.holds) == len(d.relay.lanes) && !d.endsWhenEmpty()
+	return d.relay.engine.Rounder != nil && len(d.holds) == len(d.relay.lanes) && !d.endsWhenEmpty()
 }
 
 func (d *driver) startPoll() {
@@ -76,10 +76,10 @@ func (d *driver) startPoll() {
 	rules := &rulesRead{State: r.controls.state(), readable: r.controls.readable, plan: plan}
 	var found []dialect.Candidate
 	d.query(d.stop, "poll", func(ctx context.Context) (err error) {
-		if r.sweeper != nil {
-			found, err = r.sweeper.PollAbove(ctx, r.db, d.cfg.Owner, floors, len(r.lanes))
+		if r.engine.Sweeper != nil {
+			found, err = r.engine.Sweeper.PollAbove(ctx, r.db, d.cfg.Owner, floors, len(r.lanes))
 		} else {
-			found, err = r.store.Poll(ctx, r.db, d.cfg.Owner, len(r.lanes))
+			found, err = r.engine.Store.Poll(ctx, r.db, d.cfg.Owner, len(r.lanes))
 		}
 		if err != nil {
 			return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 )
@@ -24,7 +23,7 @@ func (r *Relay) purgeOnce(ctx context.Context, started time.Time) {
 		// Published messages are not kept, but discarded ones are, and need purging.
 		retention = 24 * time.Hour
 	}
-	mine, err := r.store.ClaimPurge(ctx, r.db, r.cfg.PurgeEvery/2)
+	mine, err := r.engine.Store.ClaimPurge(ctx, r.db, r.cfg.PurgeEvery/2)
 	if err != nil {
 		r.erred(ctx, "claim purge", err)
 		return
@@ -37,11 +36,11 @@ func (r *Relay) purgeOnce(ctx context.Context, started time.Time) {
 	dropped, age := r.keepPartitions(ctx, retention)
 	e := Purged{Partitions: dropped}
 	e.Messages = r.purgeBatches(ctx, "purge", &r.purges, until, func(limit int) (int, error) {
-		return r.store.Purge(ctx, r.db, age, limit)
+		return r.engine.Store.Purge(ctx, r.db, age, limit)
 	})
 	if r.cfg.InboxRetention > 0 && time.Since(started) >= inboxGrace {
 		e.Inbox = r.purgeBatches(ctx, "purge inbox", &r.inboxPurges, until, func(limit int) (int, error) {
-			return r.store.PurgeInbox(ctx, r.db, r.cfg.InboxRetention, limit)
+			return r.engine.Store.PurgeInbox(ctx, r.db, r.cfg.InboxRetention, limit)
 		})
 	}
 	e.Took = time.Since(began)
@@ -53,7 +52,7 @@ func (r *Relay) purgeBatches(ctx context.Context, op string, size *batchsize.Siz
 	total := 0
 	for {
 		var more bool
-		err := size.Do(ctx, r.store, purgeBatch, func(limit int) error {
+		err := size.Do(ctx, r.engine, purgeBatch, func(limit int) error {
 			n, err := batch(limit)
 			total += n
 			more = n >= limit
@@ -79,11 +78,7 @@ const (
 // from which the caller should delete single rows. With partitions, that age is a day longer than the
 // retention, so that rows in a daily partition are dropped with it instead.
 func (r *Relay) keepPartitions(ctx context.Context, retention time.Duration) (dropped int, age time.Duration) {
-	p, ok := dialect.As[dialect.Partitioner](r.store)
-	if !ok {
-		return 0, retention
-	}
-	kept, err := p.KeepPartitions(ctx, r.db, retention)
+	kept, err := r.engine.KeepPartitions(ctx, r.db, retention)
 	if err != nil {
 		r.erred(ctx, "partition", err)
 	}

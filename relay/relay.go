@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
-	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/pool"
@@ -31,11 +31,7 @@ import (
 type Relay struct {
 	outbox     *outbox.Outbox
 	db         *sql.DB
-	store      dialect.Store
-	sweeper    dialect.Sweeper    // nil if the engine needs no floors
-	rounder    dialect.Rounder    // nil if the engine reads and settles one lane at a time
-	roster     dialect.Roster     // nil if the engine lists no relays
-	controller dialect.Controller // nil if the engine has no pauses, paces or deadlines
+	engine     *engine.Engine
 	classify   func(error) dialect.Class
 	publisher  Publisher
 	ordered    bool
@@ -100,22 +96,19 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	if cfg.Listen && o.DB().Stats().MaxOpenConnections == 1 {
 		return nil, fmt.Errorf("new relay: %w: listen is set, but it needs a connection of its own and the pool has one: allow more, or leave it out", outbox.ErrInvalid)
 	}
-	if _, ok := dialect.As[dialect.Waker](o.Store()); cfg.Listen && !ok {
+	e := engine.Of(o)
+	if cfg.Listen && e.Waker == nil {
 		return nil, fmt.Errorf("new relay: %w: listen is set, but %s cannot wake other processes: leave it out, polling finds every message", outbox.ErrInvalid, o.Dialect().Name())
 	}
 	lanes := o.Tables().Lanes
 	r := &Relay{
-		outbox: o, db: o.DB(), store: o.Store(), classify: o.Dialect().Classify,
+		outbox: o, db: o.DB(), engine: e, classify: o.Dialect().Classify,
 		publisher: p, cfg: cfg, created: time.Now(),
 		wakeUps: wakeUps{signal: make(chan struct{}, 1)}, lanes: make([]lane, lanes), floors: floors.New(lanes),
 	}
 	r.brokerWatch.check = make(chan time.Time, 1)
 	r.dice = r.newDice("driver")
-	r.sweeper, _ = dialect.As[dialect.Sweeper](r.store)
-	r.roster, r.peers.none = dialect.As[dialect.Roster](r.store)
-	r.controller, _ = dialect.As[dialect.Controller](r.store)
-	r.admission.table, _ = dialect.As[control.Table](r.store)
-	r.rounder, _ = r.store.(dialect.Rounder)
+	r.peers.none = e.Has.Roster
 	if p, ok := As[Orderer](p); ok {
 		r.ordered = p.KeepsOrder()
 	}
@@ -285,7 +278,7 @@ func (r *Relay) erred(ctx context.Context, op string, err error) {
 	if isRefusal(err) {
 		return // it ends the run
 	}
-	r.observe(Erred{Op: op, Err: pool.Explain(r.store, r.db, err)})
+	r.observe(Erred{Op: op, Err: pool.Explain(r.engine, r.db, err)})
 	if op != "horizon" || !errors.Is(err, context.DeadlineExceeded) { // keep the floors after a slow horizon query: that is when they help most
 		r.suspectFailover(ctx, err)
 	}
@@ -301,10 +294,10 @@ func (r *Relay) isLasting(err error) bool {
 // server still answers. It also closes connections that a failover has made read-only.
 func (r *Relay) suspectFailover(ctx context.Context, err error) {
 	kind := r.classify(err)
-	if kind != dialect.Conflict && kind != dialect.Duplicate && !batchsize.OverLimit(ctx, r.store, err) {
+	if kind != dialect.Conflict && kind != dialect.Duplicate && !batchsize.OverLimit(ctx, r.engine, err) {
 		r.failover.Store(true)
 	}
 	if kind == dialect.ReadOnly {
-		pool.Renew(ctx, r.store, r.db) // we cannot tell which connection it was
+		pool.Renew(ctx, r.engine, r.db) // we cannot tell which connection it was
 	}
 }

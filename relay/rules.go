@@ -40,16 +40,16 @@ type rulesRead struct {
 // readRules runs after a poll. It fails if the rules have changed and cannot be read, unless a grant is missing.
 // It also fails if the relay is refused.
 func (r *Relay) readRules(ctx context.Context, read *rulesRead) error {
-	if r.controller == nil {
+	if !r.engine.Has.Controller {
 		return r.admitUnstamped(ctx)
 	}
 	var stamp int64
-	stamp, read.readable = r.controller.Stamp()
+	stamp, read.readable = r.engine.Controller.Stamp()
 	if !read.readable {
 		return nil
 	}
 	if stamp != read.Stamp() {
-		state, err := control.Read(ctx, r.controller, r.db)
+		state, err := control.Read(ctx, r.engine.Controller, r.db)
 		if err == nil {
 			err = r.syncClock(ctx)
 		}

@@ -84,7 +84,7 @@ func (d *driver) settleRound(holds []*hold) {
 	for _, h := range holds {
 		items := h.beginSettle()
 		rows := settlement(items, false).Published
-		if r.rounder == nil || len(rows) < len(items) {
+		if r.engine.Rounder == nil || len(rows) < len(items) {
 			d.settleLane(h, items)
 			continue
 		}
@@ -100,9 +100,9 @@ func (d *driver) settleRound(holds []*hold) {
 		ctx, cancel := context.WithTimeout(d.work, d.cfg.settleTimeout(1))
 		defer cancel()
 		ctx = dialect.WithGuard(ctx, trail.Guard(trails...))
-		settled, err := r.rounder.SettleRound(ctx, r.db, d.cfg.Lease, d.cfg.Retention != NoRetention, lanes)
+		settled, err := r.engine.Rounder.SettleRound(ctx, r.db, d.cfg.Lease, d.cfg.Retention != NoRetention, lanes)
 		// A stale lane and the server's limit are no failures: each lane is settled alone next.
-		if err != nil && !errors.Is(err, dialect.ErrStale) && !batchsize.OverLimit(ctx, r.store, err) {
+		if err != nil && !errors.Is(err, dialect.ErrStale) && !batchsize.OverLimit(ctx, r.engine, err) {
 			r.settleFailed(d.work, lanes[0].Lane, 1, err)
 		}
 		return func() {
@@ -222,7 +222,7 @@ func (r *Relay) announceSettled(lease dialect.Lease, items []*window.Item, took 
 
 func (r *Relay) settleFailed(ctx context.Context, lane, try int, err error) {
 	if ctx.Err() == nil && !errors.Is(err, dialect.ErrConstraint) {
-		r.observe(SettleRetried{Lane: lane, Try: try, Err: pool.Explain(r.store, r.db, err)})
+		r.observe(SettleRetried{Lane: lane, Try: try, Err: pool.Explain(r.engine, r.db, err)})
 		r.suspectFailover(ctx, err)
 	}
 }

@@ -43,7 +43,7 @@ func (s *settler) store(ctx context.Context, items []*window.Item) error {
 		s.stored = append(s.stored, items...)
 	}
 	large := errors.Is(err, errTooLarge)
-	if !large && !errors.Is(err, dialect.ErrConstraint) && !batchsize.OverLimit(ctx, s.relay.store, err) {
+	if !large && !errors.Is(err, dialect.ErrConstraint) && !batchsize.OverLimit(ctx, s.relay.engine, err) {
 		return err
 	}
 	parts := units(items)
@@ -99,7 +99,7 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 
 		// A Transient error, such as a full disk, is retried for the length of a lease. The server's
 		// limit is not, if an earlier settle has met the same obstacle.
-		overLimit := batchsize.OverLimit(ctx, r.store, err)
+		overLimit := batchsize.OverLimit(ctx, r.engine, err)
 		metBefore := s.archiveFailed || slices.Contains(s.pinned, items[0])
 		triedEnough := time.Since(s.began) > r.cfg.Lease || overLimit && metBefore
 		lasting := r.isLasting(err) || r.classify(err) == dialect.Transient && triedEnough
@@ -112,7 +112,7 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 				return nil
 			}
 		}
-		refused := errors.Is(err, dialect.ErrConstraint) || triedEnough && batchsize.OverLimit(ctx, r.store, err)
+		refused := errors.Is(err, dialect.ErrConstraint) || triedEnough && batchsize.OverLimit(ctx, r.engine, err)
 		if refused || errors.Is(err, errLeaseLost) {
 			return r.shrink(ctx, len(items), err)
 		}
@@ -139,7 +139,7 @@ func (s *settler) once(ctx context.Context, what dialect.Settlement, timeout tim
 	return s.relay.connected(ctx, func(ctx context.Context) error {
 		began := time.Now()
 		guard, step := s.guard(what)
-		ok, err := s.relay.store.Settle(dialect.WithGuard(ctx, guard), s.relay.db, s.lease, s.relay.cfg.Lease, what)
+		ok, err := s.relay.engine.Store.Settle(dialect.WithGuard(ctx, guard), s.relay.db, s.lease, s.relay.cfg.Lease, what)
 		if errors.Is(err, dialect.ErrStale) {
 			return errLeaseLost
 		}

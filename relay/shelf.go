@@ -191,8 +191,8 @@ func (d *driver) unshelve(h *hold, shelf, n int) {
 	var leased, more bool
 	d.query(h.publishing, "unshelve", func(ctx context.Context) error {
 		// Do tries again with a lower limit if the server refuses so many rows.
-		return r.surfaces.Do(ctx, r.store, n, func(limit int) (err error) {
-			moved, leased, err = r.controller.Unshelve(ctx, r.db, h.lease, shelf, limit)
+		return r.surfaces.Do(ctx, r.engine, n, func(limit int) (err error) {
+			moved, leased, err = r.engine.Controller.Unshelve(ctx, r.db, h.lease, shelf, limit)
 			more = moved == limit
 			return err
 		})

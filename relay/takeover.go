@@ -34,21 +34,21 @@ func (r *Relay) takeOver(ctx context.Context) error {
 // awaitConsumerStop waits until no other relay is listed. A killed instance stays listed for a while, so only a new
 // heartbeat shows that the consumer runs.
 func (r *Relay) awaitConsumerStop(ctx context.Context) error {
-	if r.roster == nil || r.cfg.Heartbeat == NoHeartbeat {
+	if r.cfg.Heartbeat == NoHeartbeat {
 		return nil
 	}
 	began := time.Now()
 	for first := true; ; first = false {
 		waited := time.Since(began)
 		others, err := r.outbox.Relays(ctx)
-		if err != nil && r.classify(err) != dialect.Missing {
+		if r.engine.UnlessAbsent(err) != nil {
 			return err
 		}
 		others = slices.DeleteFunc(others, func(s outbox.RelayState) bool { return s.Owner == r.cfg.Owner })
 		if len(others) == 0 {
 			return nil
 		}
-		state, err := control.Read(ctx, r.admission.table, r.db)
+		state, err := control.Read(ctx, r.engine.Table, r.db)
 		if err != nil || state.Handlers.Consumer == "" { // another relay may have taken over
 			return err
 		}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/passthrough"
 )
@@ -63,13 +62,12 @@ func startProbe(ctx context.Context, p Prober) <-chan Probed {
 // listen wakes the relay by the engine's signals, and tries again when the
 // connection is lost: polling carries on meanwhile.
 func (r *Relay) listen(ctx context.Context) {
-	waker, ok := dialect.As[dialect.Waker](r.store)
-	if !ok || !r.cfg.Listen {
+	if !r.cfg.Listen {
 		return
 	}
 	for n := 1; ctx.Err() == nil; n++ {
 		began := time.Now()
-		err := waker.Listen(ctx, r.db, r.Wake)
+		err := r.engine.Waker.Listen(ctx, r.db, r.Wake)
 		if ctx.Err() != nil {
 			return
 		}
@@ -87,14 +85,14 @@ func (r *Relay) listen(ctx context.Context) {
 // announce keeps the relay on the list of running relays. Delivery does not depend on
 // the list, so its failures are not [Erred] events.
 func (r *Relay) announce(ctx context.Context) {
-	if r.roster == nil || r.cfg.Heartbeat == NoHeartbeat || r.cfg.UntilEmpty {
+	if !r.engine.Has.Roster || r.cfg.Heartbeat == NoHeartbeat || r.cfg.UntilEmpty {
 		return
 	}
 	roll := r.newDice("announce")
 	refusals := 0
 	for {
 		call, cancel := context.WithTimeout(ctx, r.cfg.Lease)
-		err := r.roster.Announce(call, r.db, r.cfg.Owner, 3*r.cfg.Heartbeat)
+		err := r.engine.Announce(call, r.db, r.cfg.Owner, 3*r.cfg.Heartbeat)
 		cancel()
 		switch {
 		case err == nil:
@@ -113,7 +111,7 @@ func (r *Relay) announce(ctx context.Context) {
 	}
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.cfg.Grace, time.Second))
 	defer cancel()
-	err := r.roster.Withdraw(call, r.db, r.cfg.Owner) // if this fails, the entry expires
+	err := r.engine.Withdraw(call, r.db, r.cfg.Owner) // if this fails, the entry expires
 	r.listed.Store(err != nil)
 }
 

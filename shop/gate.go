@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // gate shares a pool's connections among outboxes, in order of arrival. An outbox gets a second
@@ -138,16 +139,16 @@ func (d gatedDialect) Bind(tables dialect.Tables) (dialect.Store, error) {
 		return nil, err
 	}
 	g := gated{store, &d.member.share, &d.member.inspection}
-	if c, ok := dialect.As[dialect.Controller](store); ok {
-		g.Store = gatedController{store, c, g.share}
+	e := engine.New(d.Dialect, store)
+	if e.Has.Controller {
+		g.Store = gatedController{store, e.Controller, g.share}
 	}
-	sweeper, ok := dialect.As[dialect.Sweeper](store)
-	if !ok {
+	if e.Sweeper == nil {
 		return g, nil
 	}
-	sweeps := gatedSweeper{g, sweeper}
-	if rounder, ok := store.(dialect.Rounder); ok {
-		return gatedRounder{sweeps, rounder}, nil
+	sweeps := gatedSweeper{g, e.Sweeper}
+	if e.Rounder != nil {
+		return gatedRounder{sweeps, e.Rounder}, nil
 	}
 	return sweeps, nil
 }

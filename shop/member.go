@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -230,7 +231,7 @@ func (m *Member) observe(e relay.Event) {
 // onlySlow reports whether err is a lock conflict or a statement timeout, which shows that the server still answers.
 func (m *Member) onlySlow(ctx context.Context, err error) bool {
 	b, _ := m.bound()
-	return m.server.dialect.Classify(err) == dialect.Conflict || batchsize.OverLimit(ctx, b.Store(), err)
+	return m.server.dialect.Classify(err) == dialect.Conflict || batchsize.OverLimit(ctx, engine.Of(b), err)
 }
 
 // setErr records whether the outbox can be served, and logs a change.

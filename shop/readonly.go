@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/pool"
 )
 
@@ -23,7 +24,7 @@ func (m *Member) isReadOnly(ctx context.Context, b *binding) bool {
 
 // seekPrimary replaces the pool's connections, and plans an early check. Unlike other problems, a switchover ends by itself.
 func (m *Member) seekPrimary(ctx context.Context, b *binding) {
-	pool.Renew(ctx, b.Store(), b.DB())
+	pool.Renew(ctx, engine.Of(b), b.DB())
 	m.with(func() {
 		stretch := time.Duration(len(m.server.members)) * busyPace
 		m.failures = 0

@@ -7,6 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -41,13 +42,13 @@ func (m *Member) announce(ctx context.Context, b *binding) { m.announceFor(ctx, 
 // announceFor lists the relay as running. silence is a planned time without heartbeats, and is
 // added to the entry's lifetime.
 func (m *Member) announceFor(ctx context.Context, b *binding, silence time.Duration) {
-	roster, ok := dialect.As[dialect.Roster](b.Store())
-	if !ok || m.cfg.Heartbeat == relay.NoHeartbeat {
+	e := engine.Of(b)
+	if !e.Has.Roster || m.cfg.Heartbeat == relay.NoHeartbeat {
 		return
 	}
 	var ttl time.Duration
 	m.with(func() { ttl = silence + m.ttl() })
-	err := roster.Announce(ctx, b.DB(), m.cfg.Owner, ttl)
+	err := e.Announce(ctx, b.DB(), m.cfg.Owner, ttl)
 	class, first := b.Dialect().Classify(err), false
 	m.with(func() {
 		switch {
@@ -72,15 +73,16 @@ func (m *Member) withdraw(ctx context.Context) {
 	var b *binding
 	var listed bool
 	m.with(func() { b, listed = m.binding, m.listed && m.server.err == nil })
-	if roster, ok := dialect.As[dialect.Roster](b.Store()); ok && listed {
-		ctx, cancel := context.WithTimeout(ctx, m.cfg.Grace)
-		defer cancel()
-		ctx, leave := m.server.chores.hold(ctx)
-		defer leave()
-		err := roster.Withdraw(ctx, b.DB(), m.cfg.Owner)
-		if c, ok := dialect.As[dialect.Controller](b.Store()); ok && err == nil {
-			_ = control.Leave(ctx, c, b.DB(), m.cfg.Owner)
-		}
+	if !listed {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.Grace)
+	defer cancel()
+	ctx, leave := m.server.chores.hold(ctx)
+	defer leave()
+	e := engine.Of(b)
+	if err := e.Withdraw(ctx, b.DB(), m.cfg.Owner); err == nil {
+		_ = control.Leave(ctx, e.Controller, b.DB(), m.cfg.Owner)
 	}
 }
 

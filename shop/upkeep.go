@@ -7,6 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -195,7 +196,7 @@ func (m *Member) check(ctx context.Context, b *binding) {
 func (m *Member) purge(ctx context.Context, b *binding) { b.relay.Purge(ctx) }
 
 func (m *Member) count(ctx context.Context, b *binding) {
-	stats, _, err := m.countSize.Stats(ctx, b.Store(), b.DB(), statsLimit)
+	stats, _, err := m.countSize.Stats(ctx, engine.Of(b), b.DB(), statsLimit)
 	var waits []outbox.Wait
 	if err == nil {
 		waits, err = b.Waits(ctx)

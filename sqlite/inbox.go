@@ -6,11 +6,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
-
-var _ optional.Recorder = (*store)(nil)
 
 // Record implements [dialect.Inbox]. Like [store.Insert], it cannot be interrupted. It
 // waits for any open transaction that has written. If tx has already read, it fails with a
@@ -23,7 +20,7 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 	return n == 1, err
 }
 
-// RecordAll implements [optional.Recorder]. It waits as [store.Record] does.
+// RecordAll implements [optional.Builtin]. It waits as [store.Record] does.
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	reader, ok := tx.(sqlstore.Querier)
 	if !ok || ctx.Err() != nil {
@@ -33,7 +30,7 @@ func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, i
 	return sqlstore.Among(ids, fresh), err
 }
 
-// RecordedAll implements [optional.Recorder].
+// RecordedAll implements [optional.Builtin].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
 	if len(ids) == 1 { // every handler's transaction asks this, and a list needs a temporary table
 		found, err := dialect.LookUp(context.WithoutCancel(ctx), tx, s.sql.recorded, consumer, ids[0])

@@ -11,12 +11,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ optional.Meter = (*store)(nil)
-
-// Unit implements [optional.Meter].
+// Unit implements [optional.Builtin].
 func (*store) Unit() optional.Unit { return optional.Unit{Name: "pages"} }
 
-// Reads implements [optional.Meter]. It counts the requests to the connection's page cache.
+// Reads implements [optional.Builtin]. It counts the requests to the connection's page cache.
 func (*store) Reads(_ context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
 	return sqlstore.Across(do, func() (pages int64, err error) {
 		err = conn.Raw(func(raw any) error {

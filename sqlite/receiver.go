@@ -10,9 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ optional.Reporter = (*store)(nil)
-
-// Report implements [optional.Reporter].
+// Report implements [optional.Builtin].
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	return s.write(ctx, db, func(tx *sql.Tx) error {
 		if err := sqlstore.Exec(ctx, tx, s.sql.report, owner, text); err != nil {
@@ -22,7 +20,7 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 	})
 }
 
-// Reports implements [optional.Reporter].
+// Reports implements [optional.Builtin].
 func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {
 	return sqlstore.Query(ctx, db, sqlstore.ReportColumns, s.sql.reports)
 }

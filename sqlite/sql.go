@@ -16,7 +16,9 @@ const (
 	notErased = `headers <> ` + erased
 )
 
-// SQL implements [optional.Describer].
+var _ optional.Builtin = (*store)(nil)
+
+// SQL implements [optional.Builtin].
 func (s *store) SQL() optional.SQL {
 	same := func(time string) string { return time }
 	return optional.SQL{

@@ -60,5 +60,5 @@ var _ dialect.Sampler = (*store)(nil)
 
 // ViewPublished implements [dialect.Sampler].
 func (s *store) ViewPublished(ctx context.Context, db dialect.DB, within time.Duration, limit int) ([][16]byte, error) {
-	return sqlrepair.New(s, db).Published(ctx, within, limit)
+	return sqlrepair.New(s.SQL(), db).Published(ctx, within, limit)
 }

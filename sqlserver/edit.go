@@ -9,9 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ optional.Editor = (*store)(nil)
-
-// Edit implements [optional.Editor].
+// Edit implements [optional.Builtin].
 func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
 	f := s.filters().Parked(optional.DeadWithID(e.Old.ID))
 	change := s.change(f, s.sql.requeueLanes, s.sql.chooseRequeue)

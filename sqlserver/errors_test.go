@@ -18,6 +18,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/login"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
@@ -88,7 +89,7 @@ func TestOverLimit(t *testing.T) {
 	} {
 		for _, n := range numbers {
 			err := fmt.Errorf("purge: %w", raised(n, 3621))
-			if got, class := batchsize.OverLimit(t.Context(), bind(t), err), sqlserver.New().Classify(err); got != want || class == dialect.Other {
+			if got, class := batchsize.OverLimit(t.Context(), engine.New(nil, bind(t)), err), sqlserver.New().Classify(err); got != want || class == dialect.Other {
 				t.Errorf("error %d: OverLimit is %t and the class %v, want %t and a known class", n, got, class, want)
 			}
 		}

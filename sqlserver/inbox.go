@@ -29,7 +29,6 @@ func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID
 }
 
 var (
-	_ optional.Recorder    = (*store)(nil)
 	_ optional.Interleaver = (*store)(nil)
 	_ optional.Glancer     = (*store)(nil)
 )
@@ -40,7 +39,12 @@ func (s *store) Glance(ctx context.Context, db dialect.DB, consumer, id string) 
 	return err == nil && n.V > 0
 }
 
-// RecordAll implements [optional.Recorder].
+// GlanceProgress implements [optional.Glancer]. It leaves the look to [store.Progress].
+func (*store) GlanceProgress(context.Context, dialect.DB, string, dialect.Revision) bool {
+	return false
+}
+
+// RecordAll implements [optional.Builtin].
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	return sqlstore.RecordTogether(ctx, s, s.insertIDs, tx, consumer, ids)
 }
@@ -63,7 +67,7 @@ func (s *store) insertIDs(ctx context.Context, tx dialect.Tx, consumer string, i
 	return err == nil, err
 }
 
-// RecordedAll implements [optional.Recorder].
+// RecordedAll implements [optional.Builtin].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
 	old, err := sqlstore.Query(ctx, tx, sqlstore.One[string], s.sql.recordedAll, asJSON(inboxEntries(consumer, ids)))
 	return sqlstore.Among(ids, old), err

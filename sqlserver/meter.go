@@ -8,16 +8,14 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ optional.Meter = (*store)(nil)
-
 // readsSQL follows Microsoft's documentation and has never run on SQL Server. A session sees
 // its own row without a permission. The row is updated when a request ends.
 const readsSQL = `SELECT logical_reads FROM sys.dm_exec_sessions WHERE session_id = @@SPID`
 
-// Unit implements [optional.Meter].
+// Unit implements [optional.Builtin].
 func (*store) Unit() optional.Unit { return optional.Unit{Name: "pages"} }
 
-// Reads implements [optional.Meter].
+// Reads implements [optional.Builtin].
 func (*store) Reads(ctx context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
 	return sqlstore.Across(do, func() (pages int64, err error) {
 		err = readRow(ctx, conn, []any{&pages}, readsSQL)

@@ -10,9 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ optional.Reporter = (*store)(nil)
-
-// Report implements [optional.Reporter]. It locks rows as [store.Announce] does.
+// Report implements [optional.Builtin]. It locks rows as [store.Announce] does.
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	return sqlstore.InPlace(ctx, db, write, s.placed, func(tx *sql.Tx, own *store) error {
 		err := sqlstore.Exec(ctx, tx, own.sql.renewReport, []byte(owner), []byte(text))
@@ -26,7 +24,7 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 	})
 }
 
-// Reports implements [optional.Reporter].
+// Reports implements [optional.Builtin].
 func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {
 	return sqlstore.ListInPlace(ctx, db, read, s.placed, sqlstore.ReportColumns, func(own *store) string { return own.sql.reports })
 }

@@ -14,7 +14,7 @@ import (
 
 func oddRoutines(t *testing.T) optional.Routines {
 	t.Helper()
-	e, _ := sqlroutine.Of(storetest.Bound(t, sqlserver.New(), dialect.Tables{Schema: `a]b[`, Prefix: `]]; -- '`, Lanes: storetest.GoldenLanes}))
+	e, _ := sqlroutine.Of(storetest.Resolve(storetest.Bound(t, sqlserver.New(), dialect.Tables{Schema: `a]b[`, Prefix: `]]; -- '`, Lanes: storetest.GoldenLanes})))
 	return e
 }
 

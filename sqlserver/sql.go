@@ -13,7 +13,9 @@ const (
 	notErased = `headers <> ` + erased
 )
 
-// SQL implements [optional.Describer]. Without READ_COMMITTED_SNAPSHOT, a search by key waits for rows that others have
+var _ optional.Builtin = (*store)(nil)
+
+// SQL implements [optional.Builtin]. Without READ_COMMITTED_SNAPSHOT, a search by key waits for rows that others have
 // locked, because it must not skip any.
 func (s *store) SQL() optional.SQL {
 	const clustered = " WITH (INDEX (1))"

@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -152,7 +153,7 @@ func (t *tables) read(ctx context.Context) (reading, error) {
 }
 
 func (t *tables) count(ctx context.Context) (r reading, err error) {
-	s, _, err := t.size.Stats(ctx, t.outbox.Store(), t.outbox.DB(), t.cfg.StatsLimit)
+	s, _, err := t.size.Stats(ctx, engine.Of(t.outbox), t.outbox.DB(), t.cfg.StatsLimit)
 	r.stats = &s
 	if err == nil {
 		r.waits, err = t.outbox.Waits(ctx)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
@@ -99,13 +100,13 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 	shown := p.controlsOf(controls)
 	_, now.waits = controls.Unexplained(now.stats, now.waits)
 	data := overviewData{
-		Stats: now.stats, Oldest: now.oldest, Limit: now.limit, Charts: charts(p.samples(), p.viewer != nil), At: time.Now(),
+		Stats: now.stats, Oldest: now.oldest, Limit: now.limit, Charts: charts(p.samples(), engine.Of(p.box).Has.Viewer), At: time.Now(),
 		Findings: p.findings(problems, now, consumer), Warnings: append(warnings, shown.Warnings...), Database: found, Consumer: consumer,
 		Controls: shown, Paused: controls.Paused(), PausedAll: controls.PausedAll(),
 		Consumes: consumer.Exists() || p.doneWord(ctx) != outbox.Published,
 	}
-	if p.viewer != nil {
-		lanes, err := p.viewer.ViewLanes(ctx, p.box.DB())
+	if engine.Of(p.box).Has.Viewer {
+		lanes, err := engine.Of(p.box).ViewLanes(ctx, p.box.DB())
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
@@ -87,13 +88,13 @@ func (p *Page) parked(w http.ResponseWriter, r *http.Request) error {
 		data.Messages = list[:defaultRows]
 		data.Next = &data.Messages[defaultRows-1]
 	}
-	if p.viewer != nil && len(list) == 0 && after == 0 {
+	if engine.Of(p.box).Has.Viewer && len(list) == 0 && after == 0 {
 		data.Elsewhere, err = p.elsewhere(r.Context(), s.IDs)
 		if err != nil {
 			return err
 		}
 	}
-	if p.viewer != nil && after == 0 && !s.ofContent() {
+	if after == 0 && !s.ofContent() {
 		data.Sample, err = p.viewReasons(r.Context())
 		if err != nil {
 			return err

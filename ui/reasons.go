@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
@@ -37,7 +38,7 @@ type reasonSample struct {
 // viewReasons reads a sample. The engine calls shelved messages retries. One that
 // has failed before keeps its reason, so it is known as shelved only if there are no true retries.
 func (p *Page) viewReasons(ctx context.Context) (reasonSample, error) {
-	all, err := p.viewer.ViewReasons(ctx, p.box.DB(), maxReasons)
+	all, err := engine.Of(p.box).ViewReasons(ctx, p.box.DB(), maxReasons)
 	if err != nil {
 		return reasonSample{}, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -131,7 +132,7 @@ func (p *Page) samples() []sample {
 func (p *Page) take(ctx context.Context) (sample, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, errSlow)
 	defer cancel()
-	stats, limit, err := p.sampler.size.Stats(ctx, p.box.Store(), p.box.DB(), CountLimit)
+	stats, limit, err := p.sampler.size.Stats(ctx, engine.Of(p.box), p.box.DB(), CountLimit)
 	if err != nil {
 		return sample{}, err
 	}
@@ -141,8 +142,8 @@ func (p *Page) take(ctx context.Context) (sample, error) {
 		return sample{}, err
 	}
 	taken.oldest = p.oldest(ctx, taken)
-	if p.viewer != nil {
-		done, err := p.viewer.ViewDone(ctx, p.box.DB(), Newest)
+	if engine.Of(p.box).Has.Viewer {
+		done, err := engine.Of(p.box).ViewDone(ctx, p.box.DB(), Newest)
 		if err != nil {
 			return sample{}, err
 		}

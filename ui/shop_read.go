@@ -104,7 +104,7 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 	if err != nil {
 		return reading{}, err
 	}
-	if p.viewer != nil && r.Dead+r.Retry > 0 {
+	if r.Dead+r.Retry > 0 {
 		newest, err := p.viewReasons(ctx)
 		if err != nil {
 			return reading{}, err

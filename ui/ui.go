@@ -71,7 +71,6 @@ type Page struct {
 	site
 	box     *outbox.Outbox
 	given   *outbox.Outbox // has the caller's limits, even if a shop has replaced box to correct its lanes
-	viewer  dialect.Viewer // nil where the engine has none
 	handler http.Handler
 	sampler sampler
 }
@@ -153,7 +152,6 @@ func newSite(cfg Config) (site, error) {
 // page returns the page of box, without a handler.
 func (s *site) page(box *outbox.Outbox) *Page {
 	page := &Page{site: *s, box: box, given: box, sampler: sampler{every: s.every}}
-	page.viewer, _ = dialect.As[dialect.Viewer](box.Store())
 	page.name, page.engine = box.Tables().Prefix, box.Dialect().Name()
 	if schema := box.Tables().Schema; schema != "" {
 		page.name = schema + "." + page.name

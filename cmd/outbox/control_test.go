@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
@@ -234,7 +235,7 @@ func TestRelayWithoutDestinationConfirmsOtherControls(t *testing.T) {
 	}
 	c, _ := dialect.As[dialect.Controller](o.Store())
 	confirm := func(stamp int64) {
-		if err := control.Confirm(t.Context(), c, nil, o.DB(), "plain", control.Follower{Stamp: stamp, NoDestination: true}); err != nil {
+		if err := control.Confirm(t.Context(), engine.Of(o), o.DB(), "plain", control.Follower{Stamp: stamp, NoDestination: true}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -272,7 +273,7 @@ func TestRelayThatDoesNotObey(t *testing.T) {
 	s.Says(cli.ExitOK, "health --json", `"unaware_relays": [ "old" ]`)
 
 	c, _ := dialect.As[dialect.Controller](o.Store())
-	if err := control.Confirm(t.Context(), c, nil, o.DB(), "old", control.Follower{}); err != nil {
+	if err := control.Confirm(t.Context(), engine.Of(o), o.DB(), "old", control.Follower{}); err != nil {
 		t.Fatal(err)
 	}
 	s.Says(cli.ExitFailed, "pause --all --wait --max-wait 10ms", `waiting for relay "old"`, "did not confirm it within 10ms")

@@ -23,6 +23,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
@@ -89,7 +90,7 @@ func onServer(t *testing.T, server *containers.Server) *cmdtest.Shell {
 		defer db.Close()
 		store, err := d.Bind(dialect.Tables{Prefix: s.Env["OUTBOX_PREFIX"], Lanes: 1})
 		if err == nil {
-			err = sqlroutine.Drop(context.Background(), store, db)
+			err = sqlroutine.Drop(context.Background(), engine.New(nil, store), db)
 		}
 		if err != nil {
 			t.Error(err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/sqlite"
@@ -20,7 +21,7 @@ func putPositions(t *testing.T, dsn string, topics ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keeper := position.NewDurable(position.TableOf(box.Dialect(), box.Store(), box.DB()), "one", slog.Default())
+	keeper := position.NewDurable(position.TableOf(engine.Of(box), box.DB()), "one", slog.Default())
 	if _, err := keeper.Read(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -12,12 +12,11 @@ import (
 
 // OverLimit reports whether err, from a call with ctx, says that the call was too large for
 // the store's server.
-func OverLimit(ctx context.Context, store dialect.Store, err error) bool {
+func OverLimit(ctx context.Context, store dialect.Limited, err error) bool {
 	if err == nil || ctx.Err() != nil { // a canceled statement may have the same code
 		return false
 	}
-	limited, ok := dialect.As[dialect.Limited](store)
-	return ok && limited.OverLimit(err)
+	return store.OverLimit(err)
 }
 
 // growAfter is how many steps in a row must fit before their size doubles.
@@ -74,7 +73,7 @@ func (s *Size) Fit(n int) {
 
 // Do runs one step of size n, up to most. While the step is over the server's limit, Do runs
 // it again with a smaller n, down to 1.
-func (s *Size) Do(ctx context.Context, store dialect.Store, most int, do func(n int) error) error {
+func (s *Size) Do(ctx context.Context, store dialect.Limited, most int, do func(n int) error) error {
 	for {
 		n := s.Of(most)
 		err := do(n)
@@ -93,7 +92,7 @@ func (s *Size) Do(ctx context.Context, store dialect.Store, most int, do func(n 
 
 // All runs steps of up to most rows, until a step changes fewer rows than its size or limit rows are done. A limit of 0
 // means no limit. Both do and All return the number of changed rows, even with an error.
-func (s *Size) All(ctx context.Context, store dialect.Store, most, limit int, do func(n int) (int, error)) (total int, err error) {
+func (s *Size) All(ctx context.Context, store dialect.Limited, most, limit int, do func(n int) (int, error)) (total int, err error) {
 	for more := true; more && err == nil && (limit == 0 || total < limit); {
 		err = s.Do(ctx, store, most, func(n int) error {
 			if limit > 0 {

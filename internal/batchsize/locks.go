@@ -6,6 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // patience is how long Insist retries after conflicts.
@@ -28,9 +29,9 @@ func Insist(ctx context.Context, d dialect.Dialect, do func() error) error {
 }
 
 // Run is [Size.All] with a new Size, and with [Insist] for each step.
-func Run(ctx context.Context, d dialect.Dialect, store dialect.Store, most, limit int, do func(n int) (int, error)) (int, error) {
-	return new(Size).All(ctx, store, most, limit, func(n int) (total int, err error) {
-		err = Insist(ctx, d, func() error {
+func Run(ctx context.Context, e *engine.Engine, most, limit int, do func(n int) (int, error)) (int, error) {
+	return new(Size).All(ctx, e, most, limit, func(n int) (total int, err error) {
+		err = Insist(ctx, e.Dialect, func() error {
 			did, err := do(n - total)
 			total += did
 			return err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // followerKind is the kind of the entries in which relays confirm rules. The name is the relay's owner, and the
@@ -46,23 +47,19 @@ func Followers(ctx context.Context, c dialect.Controller, db dialect.DB) (map[st
 }
 
 // HasRelay reports whether a relay is listed, or has confirmed the controls and not left. It reports true if it cannot tell.
-func HasRelay(ctx context.Context, store dialect.Store, db dialect.DB) bool {
-	roster, lists := dialect.As[dialect.Roster](store)
-	controller, controls := dialect.As[dialect.Controller](store)
-	if !lists || !controls {
-		return true
-	}
-	relays, err := roster.Relays(ctx, db)
+func HasRelay(ctx context.Context, e *engine.Engine, db dialect.DB) bool {
+	relays, err := e.Relays(ctx, db)
 	relays = slices.DeleteFunc(relays, IsOldReport)
 	if err != nil || len(relays) > 0 {
 		return true
 	}
-	followers, err := Followers(ctx, controller, db) // a relay need not send heartbeats
+	followers, err := Followers(ctx, e.Controller, db) // a relay need not send heartbeats
 	return err != nil || len(followers) > 0
 }
 
-// Confirm stores a relay's confirmation, and deletes those of relays that have gone. roster may be nil.
-func Confirm(ctx context.Context, c dialect.Controller, roster dialect.Roster, db dialect.DB, owner string, f Follower) error {
+// Confirm stores a relay's confirmation, and deletes those of relays that have gone.
+func Confirm(ctx context.Context, e *engine.Engine, db dialect.DB, owner string, f Follower) error {
+	c := e.Controller
 	all, err := Followers(ctx, c, db)
 	if err == nil {
 		f.At, err = c.Clock(ctx, db)
@@ -96,10 +93,10 @@ func Confirm(ctx context.Context, c dialect.Controller, roster dialect.Roster, d
 			gone = append(gone, other)
 		}
 	}
-	if len(gone) == 0 || roster == nil {
+	if len(gone) == 0 || !e.Has.Roster {
 		return nil
 	}
-	listed, err := roster.Relays(ctx, db)
+	listed, err := e.Relays(ctx, db)
 	for _, other := range gone {
 		if err == nil && !slices.ContainsFunc(listed, func(r dialect.RelayState) bool { return r.Owner == other }) {
 			err = remove(ctx, c, db, other, all[other])

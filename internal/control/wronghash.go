@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // The table has one entry about wrong hashes, however many messages have one. Its number is the
@@ -40,28 +41,25 @@ func (w WrongHash) Report(ctx context.Context, c dialect.Controller, db dialect.
 
 // LastWrongHash returns the newest report of the last day and its age, and reports whether there is one.
 // It treats a table that it cannot read as empty.
-func LastWrongHash(ctx context.Context, store dialect.Store, db dialect.DB) (last WrongHash, age time.Duration, ok bool) {
+func LastWrongHash(ctx context.Context, store *engine.Engine, db dialect.DB) (last WrongHash, age time.Duration, ok bool) {
 	age = wrongHashLasts
-	if c, ok := dialect.As[dialect.Controller](store); ok {
-		entries, _ := c.Entries(ctx, db, warningKind)
-		for _, e := range entries {
-			now, err := c.Clock(ctx, db)
-			if err != nil || e.Name != wrongHashName {
-				continue
-			}
-			err = json.Unmarshal([]byte(e.Value), &last)
-			if err == nil {
-				age = min(age, max(0, now.Sub(time.UnixMicro(e.Number))))
-			}
+	c := store.Controller
+	entries, _ := c.Entries(ctx, db, warningKind)
+	for _, e := range entries {
+		now, err := c.Clock(ctx, db)
+		if err != nil || e.Name != wrongHashName {
+			continue
+		}
+		err = json.Unmarshal([]byte(e.Value), &last)
+		if err == nil {
+			age = min(age, max(0, now.Sub(time.UnixMicro(e.Number))))
 		}
 	}
-	if roster, ok := dialect.As[dialect.Roster](store); ok {
-		listed, _ := roster.Relays(ctx, db)
-		for _, entry := range listed {
-			if text, ok := strings.CutPrefix(entry.Owner, oldReport); ok && entry.Seen < age {
-				last.ID, last.Topic, _ = strings.Cut(text, " of ")
-				age = entry.Seen
-			}
+	listed, _ := store.Relays(ctx, db)
+	for _, entry := range listed {
+		if text, ok := strings.CutPrefix(entry.Owner, oldReport); ok && entry.Seen < age {
+			last.ID, last.Topic, _ = strings.Cut(text, " of ")
+			age = entry.Seen
 		}
 	}
 	return last, age, age < wrongHashLasts

@@ -32,7 +32,7 @@
 //	mark of handlers        the control entry "handlers"                               internal/control/handlers.go
 //	last wrong hash         the control entry "key_hash"                               internal/control/wronghash.go
 //	consumer's position     a control entry of the kind "position"                     internal/position/
-//	receiver's report       a control entry, on an engine without a table for it       internal/reports/
+//	receiver's report       a control entry, on an engine without a table for it       internal/engine/reports.go
 //
 // The forms that every engine must know have their constants in package dialect. An engine's filters and counts
 // tell expired and shelved messages apart in SQL; see internal/sqlstore/filter.go.

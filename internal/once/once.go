@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -20,9 +21,8 @@ const Tries = 5
 
 // A Job is a transaction to run.
 type Job struct {
-	Dialect dialect.Dialect
-	Store   dialect.Store
-	DB      *sql.DB
+	Engine *engine.Engine
+	DB     *sql.DB
 	// Tries is the most runs.
 	Tries int
 	// GivesUp, if set, reports whether to leave a conflict to the caller, although tries remain.
@@ -63,7 +63,7 @@ func (j *Job) Do(ctx context.Context) (handled bool, err error) {
 			// If an earlier commit had an unknown outcome, assume that it wrote the existing record.
 			return fresh || unknown, nil
 		}
-		class := j.Dialect.Classify(err)
+		class := j.Engine.Dialect.Classify(err)
 		if stage == committing && class == dialect.OutcomeUnknown {
 			unknown = true
 			if recorded, readErr := j.readBack(ctx); readErr == nil && recorded {
@@ -124,7 +124,7 @@ func (j *Job) commit(ctx context.Context, tx, end dialect.Tx) (stage, error) {
 	if unsure == nil && !kept {
 		return handling, ErrRolledBack
 	}
-	if unsure != nil && j.Dialect.Classify(unsure) == dialect.Conflict {
+	if unsure != nil && j.Engine.Dialect.Classify(unsure) == dialect.Conflict {
 		return committing, unsure
 	}
 	// Other failures need not prevent the commit. For example, the effect may have left rows open.
@@ -166,7 +166,7 @@ func (j *Job) explain(at stage, unknown bool, err error) error {
 		return refused.error
 	}
 	op := map[stage]string{beginning: "begin", recording: "record", handling: "handle", committing: "commit"}[at]
-	e := &outbox.Error{Op: "inbox " + op, Engine: j.Dialect.Name(), Class: j.Dialect.Classify(err), Err: err}
+	e := &outbox.Error{Op: "inbox " + op, Engine: j.Engine.Dialect.Name(), Class: j.Engine.Dialect.Classify(err), Err: err}
 	if inner, ok := errors.AsType[*outbox.Error](err); ok {
 		e.Err = inner.Err
 	}

@@ -2,5 +2,5 @@
 // holds those that any engine may implement. No guarantee may depend on this package: its interfaces add only
 // speed or an operator's tool, and can still change. docs/writing-an-engine.md says what an engine lacks without each.
 //
-// Find a store's interface with dialect.As, and a dialect's with a type assertion.
+// Package engine finds a store's interfaces. Find a dialect's with a type assertion.
 package optional

@@ -1,18 +1,10 @@
 package optional
 
 import (
-	"context"
 	"errors"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
-
-// An Editor is a store that can replace a dead message's content.
-type Editor interface {
-	// Edit replaces the content and requeues the row, in one transaction that holds the lane row's lock.
-	// It returns [ErrChanged] unless e.Old still has its content and is the only dead row of its id.
-	Edit(ctx context.Context, db dialect.DB, e *Edit) error
-}
 
 // An Edit is a dead row as it was read, and its new content.
 type Edit struct {

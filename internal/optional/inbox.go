@@ -8,15 +8,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// A Recorder is a store that works on many ids with fewer round trips than [dialect.Inbox] needs. The ids are sorted
-// and distinct UTF-8 without NUL, and there are 1 to [dialect.MaxList] of them. A result has one element per id.
-type Recorder interface {
-	// RecordAll is like calling Record for each id.
-	RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (fresh []bool, err error)
-	// RecordedAll reports which ids are recorded, as tx sees them.
-	RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) (recorded []bool, err error)
-}
-
 // A Tracker is a store that can tell what became of a transaction. If sqltx.AskID asks for it, a statement that
 // writes a new record also returns the transaction's id, provided that the transaction can run queries.
 type Tracker interface {
@@ -43,15 +34,12 @@ type Staller interface {
 	CheckRows(end driver.Tx) error
 }
 
-// A Glancer is a store that can look for a record with fewer statements than [dialect.Inbox.Recorded] needs.
+// A Glancer is a store that can look for a mark with fewer statements than [dialect.Inbox.Recorded] or
+// [dialect.Reviser.Progress] needs.
 type Glancer interface {
 	// Glance reports whether it has found the committed record. It may miss it, as after an error.
 	Glance(ctx context.Context, db dialect.DB, consumer, id string) bool
-}
-
-// A ProgressGlancer is like a [Glancer] for [dialect.Reviser.Progress].
-type ProgressGlancer interface {
-	// GlanceProgress reports whether it has found the key at the revision, or past it.
+	// GlanceProgress reports whether it has found the key at the revision, or past it. It may miss it too.
 	GlanceProgress(ctx context.Context, db dialect.DB, consumer string, at dialect.Revision) bool
 }
 

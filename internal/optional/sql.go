@@ -8,14 +8,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// A Describer is a store that describes its SQL, so that shared code can write its rare statements. Package sqlkey
-// finds and erases messages by key. Package sqlrepair lists messages without their content, and undoes a discard.
-// For that, the store's Discard must record a scheduled message's due time; see package frozen.
-type Describer interface {
-	// SQL describes the store. It does no I/O.
-	SQL() SQL
-}
-
 // SQL describes an engine that is bound to its tables, for the packages sqlkey, sqlrepair and sqlmove.
 // Its texts may use the placeholders of [dialect.Expand].
 type SQL struct {

@@ -9,7 +9,6 @@ import (
 	"time"
 	"weak"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
 )
 
@@ -28,7 +27,7 @@ const (
 
 // Renew replaces the connections of any pool. After a failover, they may lead to a server that only reads.
 // Call it after each such error: it does nothing while the pool is being renewed, or is over its rate limit.
-func Renew(ctx context.Context, s dialect.Store, db *sql.DB) {
+func Renew(ctx context.Context, b optional.Borrower, db *sql.DB) {
 	l := limiterOf(db)
 	if !l.admit() {
 		return
@@ -36,14 +35,12 @@ func Renew(ctx context.Context, s dialect.Store, db *sql.DB) {
 	defer l.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
-	if b, ok := dialect.As[optional.Borrower](s); ok {
-		closed, futile := b.RenewLender(ctx, db)
-		if futile {
-			l.next = time.Now().Add(futilePause)
-			return
-		}
-		l.spend(closed)
+	closed, futile := b.RenewLender(ctx, db)
+	if futile {
+		l.next = time.Now().Add(futilePause)
+		return
 	}
+	l.spend(closed)
 	l.spend(closeIdle(ctx, db))
 }
 

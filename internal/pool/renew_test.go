@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
@@ -33,7 +33,7 @@ func TestRenewalsHaveARateLimit(t *testing.T) {
 				for range failures {
 					time.Sleep(apart)
 					fill(t, db, size)
-					Renew(t.Context(), nil, db)
+					Renew(t.Context(), engine.New(nil, nil), db)
 					if db.Stats().Idle == 0 {
 						n++
 					}
@@ -73,7 +73,7 @@ func TestRetiringSharesTheRateLimit(t *testing.T) {
 			t.Errorf("%d connections are retired in the next 10s, want 20", n)
 		}
 		fill(t, db, 1)
-		Renew(t.Context(), nil, db)
+		Renew(t.Context(), engine.New(nil, nil), db)
 		if db.Stats().Idle == 0 {
 			t.Error("the pool is renewed although it is over its rate limit")
 		}
@@ -82,7 +82,6 @@ func TestRetiringSharesTheRateLimit(t *testing.T) {
 
 // readOnlyLender counts the renewals of a lender whose new connections only read.
 type readOnlyLender struct {
-	dialect.Store
 	optional.Borrower
 	renewals int
 }

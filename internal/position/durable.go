@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -77,7 +76,7 @@ func (d *Durable) Read(ctx context.Context) (Snapshot, error) {
 	before := maps.Clone(d.last)
 	d.mu.Unlock()
 	s, err := d.table.survey(ctx)
-	if d.InMemory() && d.table.dialect.Classify(err) == dialect.Missing {
+	if d.InMemory() && d.table.engine.Absent(err) {
 		return d.memory.Read(ctx)
 	}
 	if err != nil {
@@ -148,7 +147,7 @@ func (d *Durable) Move(ctx context.Context, moves ...Move) error {
 		return nil
 	}
 	return d.Passage(ctx, changes).Step(ctx, true, func(write Write) error {
-		return sqltx.Run(ctx, d.table.dialect, d.table.db, nil, write)
+		return sqltx.Run(ctx, d.table.engine.Dialect, d.table.db, nil, write)
 	})
 }
 

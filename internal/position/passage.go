@@ -113,7 +113,7 @@ func (p *Passage) step(last bool, commit func(Write) error) error {
 
 func (t *Table) swapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) error {
 	for some := range slices.Chunk(swaps, dialect.MaxList) {
-		ok, err := t.entries.SwapAll(ctx, tx, some)
+		ok, err := t.engine.Keeper.SwapAll(ctx, tx, some)
 		if err != nil {
 			return err
 		}

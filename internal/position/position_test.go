@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -29,7 +30,7 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	box := outboxtest.New(t, outbox.Config{})
-	table := position.TableOf(box.Dialect(), box.Store(), box.DB())
+	table := position.TableOf(engine.Of(box), box.DB())
 	f := &fixture{position.NewDurable(table, "me", slog.New(slog.DiscardHandler)), t, box, table}
 	f.read(orders)
 	f.move(orders, "", "1")

@@ -11,8 +11,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/reports"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // Kind is the kind of the entries in PREFIX_control that hold positions.
@@ -21,20 +20,16 @@ const Kind = "position"
 // A Table is the place of an outbox's positions. If the schema or the user's grants lack PREFIX_control, its
 // methods return a [dialect.Missing] error.
 type Table struct {
-	dialect  dialect.Dialect
-	entries  dialect.Keeper
-	reporter optional.Reporter
-	db       dialect.DB
+	engine *engine.Engine
+	db     dialect.DB
 }
 
 // TableOf returns an outbox's table, or nil if its engine cannot keep positions.
-func TableOf(d dialect.Dialect, store dialect.Store, db dialect.DB) *Table {
-	entries, ok := dialect.As[dialect.Keeper](store)
-	if !ok {
+func TableOf(e *engine.Engine, db dialect.DB) *Table {
+	if e.Keeper == nil {
 		return nil
 	}
-	reporter, _ := reports.Of(store) // every Keeper has reports
-	return &Table{dialect: d, entries: entries, reporter: reporter, db: db}
+	return &Table{engine: e, db: db}
 }
 
 // A record is the value of an entry.
@@ -78,7 +73,7 @@ type contents struct {
 }
 
 func (t *Table) read(ctx context.Context) (contents, error) {
-	entries, err := t.entries.Entries(ctx, t.db, Kind)
+	entries, err := t.engine.Keeper.Entries(ctx, t.db, Kind)
 	if err != nil {
 		return contents{}, err
 	}
@@ -110,7 +105,7 @@ func (t *Table) List(ctx context.Context) ([]Position, error) {
 
 // Skip sets Skip in the positions, and returns how many it has changed. It stops with [ErrElsewhere] at one that has moved.
 func (t *Table) Skip(ctx context.Context, positions []Position) (int, error) {
-	now, err := t.entries.Clock(ctx, t.db)
+	now, err := t.engine.Keeper.Clock(ctx, t.db)
 	if err != nil {
 		return 0, err
 	}
@@ -152,12 +147,12 @@ func (t *Table) Export(ctx context.Context) ([]dialect.Entry, error) {
 	if _, err := t.survey(ctx); err != nil {
 		return nil, err
 	}
-	return t.entries.Entries(ctx, t.db, Kind)
+	return t.engine.Keeper.Entries(ctx, t.db, Kind)
 }
 
 // swap changes one entry in a transaction of its own.
 func (t *Table) swap(ctx context.Context, old int64, e dialect.Entry) error {
-	ok, err := t.entries.Swap(ctx, t.db, old, e)
+	ok, err := t.engine.Keeper.Swap(ctx, t.db, old, e)
 	if err == nil && !ok {
 		return ErrElsewhere
 	}

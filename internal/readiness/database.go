@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 const (
@@ -44,7 +45,7 @@ func (d *Database) Check(ctx context.Context, o *outbox.Outbox) error {
 // show that the server answers. If they also stop delivery, [Progress] reports that.
 func CheckNow(ctx context.Context, o *outbox.Outbox) error {
 	switch err := o.Check(ctx); {
-	case err == nil, o.Dialect().Classify(err) == dialect.Conflict, batchsize.OverLimit(ctx, o.Store(), err):
+	case err == nil, o.Dialect().Classify(err) == dialect.Conflict, batchsize.OverLimit(ctx, engine.Of(o), err):
 		return nil
 	case errors.Is(err, outbox.ErrNotReady):
 		return errors.New("the database lacks something: see `outbox status`")

@@ -6,15 +6,16 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
 // basic is the lister for an engine from another module. It uses only package dialect.
 type basic struct {
-	store dialect.Store
-	db    dialect.DB
-	lanes int
+	engine *engine.Engine
+	db     dialect.DB
+	lanes  int
 }
 
 // basicPage is the number of parked messages that basic reads at a time. It is small because the payloads are read too.
@@ -24,12 +25,8 @@ const basicPage = 20
 func (basic) Now(context.Context) (int64, error) { return math.MaxInt64, nil }
 
 func (b basic) Ready(ctx context.Context, f dialect.Filter, lane int, after int64, limit int) (rows []Row, err error) {
-	discarder, ok := dialect.As[dialect.ReadyDiscarder](b.store)
-	if !ok {
-		return nil, nil
-	}
 	f.All = true
-	refs, err := discarder.FindReady(ctx, b.db, f, lane, after, limit)
+	refs, err := b.engine.FindReady(ctx, b.db, f, lane, after, limit)
 	for _, ref := range refs {
 		rows = append(rows, Row{ID: ref.ID, Lane: lane, Seq: ref.Place, Decoded: frozen.Decoded{State: dialect.Ready}})
 	}
@@ -38,8 +35,8 @@ func (b basic) Ready(ctx context.Context, f dialect.Filter, lane int, after int6
 
 func (b basic) Parked(ctx context.Context, f dialect.Filter, after int64, limit int) (rows []Row, err error) {
 	f.All = true
-	_, err = new(batchsize.Size).All(ctx, b.store, basicPage, limit, func(n int) (int, error) {
-		page, err := b.store.Parked(ctx, b.db, f, after, n)
+	_, err = new(batchsize.Size).All(ctx, b.engine, basicPage, limit, func(n int) (int, error) {
+		page, err := b.engine.Store.Parked(ctx, b.db, f, after, n)
 		if err != nil {
 			return 0, err
 		}

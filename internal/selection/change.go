@@ -11,7 +11,7 @@ import (
 // Requeue requeues the messages of a set that are still in their state. It returns their number, even with an error.
 func (s *Source) Requeue(ctx context.Context, set *Set) (int, error) {
 	return s.change(ctx, set, func(step []entry) (int, error) {
-		return s.changeParked(ctx, step, entry.unchanged, s.store.Requeue)
+		return s.changeParked(ctx, step, entry.unchanged, s.engine.Store.Requeue)
 	})
 }
 
@@ -28,7 +28,7 @@ func (s *Source) Discard(ctx context.Context, set *Set) (int, error) {
 			if total == len(step) {
 				break
 			}
-			parked, err := s.changeParked(ctx, step, entry.discardable, s.store.Discard)
+			parked, err := s.changeParked(ctx, step, entry.discardable, s.engine.Store.Discard)
 			total += parked
 			if err != nil {
 				return total, err
@@ -103,10 +103,6 @@ func (s *Source) locate(ctx context.Context, table dialect.Table, step []entry, 
 }
 
 func (s *Source) discardReady(ctx context.Context, step []entry) (total int, err error) {
-	discarder, ok := dialect.As[dialect.ReadyDiscarder](s.store)
-	if !ok {
-		return 0, nil
-	}
 	var rows []Row
 	var scheduled []entry
 	for _, e := range step {
@@ -127,7 +123,7 @@ func (s *Source) discardReady(ctx context.Context, step []entry) (total int, err
 		for i := range lane {
 			refs[i] = dialect.Ref{Place: lane[i].Seq, ID: lane[i].ID}
 		}
-		n, err := discarder.DiscardReady(ctx, s.db, lane[0].Lane, refs)
+		n, err := s.engine.DiscardReady(ctx, s.db, lane[0].Lane, refs)
 		total += n
 		if err != nil {
 			return total, err

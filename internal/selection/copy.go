@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 
@@ -44,11 +43,7 @@ func (s *Source) copyable(ctx context.Context, q *Request, rows []Row) (kept []R
 
 // content reads a message's content. The headers are nil if it is purged or erased, or if no relay could publish it.
 func (s *Source) content(ctx context.Context, r *Row, payload bool) (c dialect.Content, headers map[string]string, err error) {
-	viewer, ok := dialect.As[dialect.ContentViewer](s.store)
-	if !ok {
-		return c, nil, errors.ErrUnsupported
-	}
-	c, found, err := viewer.ViewContent(ctx, s.db, r.ID, payload)
+	c, found, err := s.engine.ContentViewer.ViewContent(ctx, s.db, r.ID, payload)
 	if !found {
 		return c, nil, err
 	}
@@ -115,5 +110,5 @@ func (s *Source) insert(ctx context.Context, copies []dialect.Message) error {
 	if len(copies) == 0 {
 		return nil
 	}
-	return sqltx.Run(ctx, s.dialect, s.db, nil, func(ctx context.Context, tx *sql.Tx) error { return s.store.Insert(ctx, tx, copies) })
+	return sqltx.Run(ctx, s.engine.Dialect, s.db, nil, func(ctx context.Context, tx *sql.Tx) error { return s.engine.Store.Insert(ctx, tx, copies) })
 }

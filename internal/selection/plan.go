@@ -48,7 +48,7 @@ func (s *Source) PlanReplay(ctx context.Context, q Request, opts Options) (*Plan
 	if err != nil {
 		return nil, err
 	}
-	p.Racing = q.Undoes(p.Set) && p.Unpaused > 0 && control.HasRelay(ctx, s.store, s.db)
+	p.Racing = q.Undoes(p.Set) && p.Unpaused > 0 && control.HasRelay(ctx, s.engine, s.db)
 	return p, nil
 }
 

@@ -70,7 +70,7 @@ func (r *Replay) Step(ctx context.Context, at *dialect.Cursor, limit int) (n int
 		var more int
 		more, err = r.replay(ctx, step)
 		n += more
-		if r.s.dialect.Classify(err) != dialect.Duplicate {
+		if r.s.engine.Dialect.Classify(err) != dialect.Duplicate {
 			break
 		}
 	}
@@ -181,7 +181,7 @@ func (s *Source) holdOlder(ctx context.Context, rows []Row) error {
 func (s *Source) append(ctx context.Context, at dialect.Cursor, rows []Row) (total int, err error) {
 	for _, part := range split(rows, func(a, b Row) bool { return compareDone(a, b) > 0 }) {
 		at.DoneAt, at.Pos = part[0].At, part[0].Pos-1
-		n, _, err := s.store.Replay(ctx, s.db, dialect.Filter{IDs: idsOf(part)}, &at, len(part))
+		n, _, err := s.engine.Store.Replay(ctx, s.db, dialect.Filter{IDs: idsOf(part)}, &at, len(part))
 		total += n
 		if err == nil {
 			err = s.markRecovered(ctx, part)

@@ -30,9 +30,9 @@ type replayStep func(ctx context.Context, at *dialect.Cursor, limit int) (n int,
 
 // storeStep returns the store's own step for a filter.
 func (s *Source) storeStep(d Filter, dryRun bool) replayStep {
-	do := s.store.Replay
+	do := s.engine.Store.Replay
 	if dryRun {
-		do = s.store.Replayable
+		do = s.engine.Store.Replayable
 	}
 	return func(ctx context.Context, at *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
 		return do(ctx, s.db, d.Filter, at, limit)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
 )
 
@@ -21,12 +22,11 @@ const pageRows = 2000
 
 // A Source is an outbox, for the length of one command.
 type Source struct {
-	dialect dialect.Dialect
-	store   dialect.Store
-	db      dialect.DB
-	lanes   int
-	tables  *sqlrepair.Tables // nil for an engine from another module
-	lister  lister
+	engine *engine.Engine
+	db     dialect.DB
+	lanes  int
+	tables *sqlrepair.Tables // nil for an engine from another module
+	lister lister
 
 	reads, lookups, writes batchsize.Size
 }
@@ -40,11 +40,11 @@ type lister interface {
 }
 
 // New returns a source. It does no I/O.
-func New(d dialect.Dialect, store dialect.Store, db dialect.DB, lanes int) *Source {
-	s := &Source{dialect: d, store: store, db: db, lanes: lanes, tables: sqlrepair.New(store, db)}
-	s.lister = s.tables
-	if s.tables == nil {
-		s.lister = basic{store, db, lanes}
+func New(e *engine.Engine, db dialect.DB, lanes int) *Source {
+	s := &Source{engine: e, db: db, lanes: lanes, lister: basic{e, db, lanes}}
+	if e.Has.Builtin {
+		s.tables = sqlrepair.New(e.SQL(), db)
+		s.lister = s.tables
 	}
 	return s
 }
@@ -54,8 +54,8 @@ func (s *Source) Full() bool { return s.tables != nil }
 
 // try runs one step of up to most rows. It runs it again after a conflict, and with fewer rows if it is over the server's limit.
 func (s *Source) try(ctx context.Context, size *batchsize.Size, most int, do func(n int) error) error {
-	return size.Do(ctx, s.store, most, func(n int) error {
-		return batchsize.Insist(ctx, s.dialect, func() error { return do(n) })
+	return size.Do(ctx, s.engine, most, func(n int) error {
+		return batchsize.Insist(ctx, s.engine.Dialect, func() error { return do(n) })
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/optional"
 )
 
-// EditSteps holds an engine's steps of [optional.Editor]. They all run in one transaction.
+// EditSteps holds an engine's steps of [optional.Builtin]. They all run in one transaction.
 type EditSteps struct {
 	LockLane func() error
 	// Dead lists up to two dead rows of the message's id.

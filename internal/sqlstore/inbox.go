@@ -7,24 +7,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
 )
-
-// RecordAll records any number of sorted, distinct ids, and reports which are new.
-func RecordAll(ctx context.Context, s dialect.Store, tx dialect.Tx, consumer string, ids []string) (fresh []bool, err error) {
-	recorder, ok := s.(optional.Recorder)
-	if !ok || len(ids) == 1 {
-		return RecordEach(ctx, s, tx, consumer, ids)
-	}
-	for part := range slices.Chunk(ids, dialect.MaxList) {
-		more, err := recorder.RecordAll(ctx, tx, consumer, part)
-		if err != nil {
-			return nil, err
-		}
-		fresh = append(fresh, more...)
-	}
-	return fresh, nil
-}
 
 // An InsertIDs records all ids or none. It reports false if one is a duplicate, and leaves tx usable.
 type InsertIDs func(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (inserted bool, err error)
@@ -32,7 +15,7 @@ type InsertIDs func(ctx context.Context, tx dialect.Tx, consumer string, ids []s
 // A Recorder is an inbox that works on single ids and on many.
 type Recorder interface {
 	dialect.Inbox
-	optional.Recorder
+	RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) (recorded []bool, err error)
 }
 
 // RecordTogether is RecordAll for a server that does not say which ids of an insert are duplicates. After a duplicate, it

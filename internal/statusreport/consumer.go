@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/reports"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/shell"
 )
 
@@ -77,7 +77,7 @@ func ReadConsumer(ctx context.Context, o *outbox.Outbox) (Consumer, error) {
 	case err != nil || len(list) == 0:
 		return Consumer{}, err
 	}
-	c := sumUp(list, o.Tables().Prefix, reports.Rows(o.Store(), o.Tables().Prefix))
+	c := sumUp(list, o.Tables().Prefix, engine.Of(o).ReportRows(o.Tables().Prefix))
 	some, err := o.Store().Stats(ctx, o.DB(), 1)
 	if err == nil {
 		c.Losses, err = ReadLosses(ctx, o, some)

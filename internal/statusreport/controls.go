@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // Controls holds the pauses, paces and longest ages of an outbox, and what they explain. The zero value has none.
@@ -39,7 +40,7 @@ func ReadControls(ctx context.Context, o *outbox.Outbox, s outbox.Stats, waits W
 	served := err != nil || isServed(ctx, o, relays, readNoControls(c.Obedience)) // in doubt, assume that a relay runs
 	if s.Shelved > 0 {
 		// A lane counts as served for a while after its relay has left.
-		running := served && (len(relays) > 0 || control.HasRelay(ctx, o.Store(), o.DB()))
+		running := served && (len(relays) > 0 || control.HasRelay(ctx, engine.Of(o), o.DB()))
 		c.Stranded = !running && c.leavesShelved(ctx, o)
 	}
 	c.explainIn(ctx, o, s, waits, served)

@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
@@ -150,10 +151,10 @@ func Covers(outer, inner outbox.Scope) bool {
 
 // isServed reports whether a relay runs that is not unaware. It reports true if it cannot tell.
 func isServed(ctx context.Context, o *outbox.Outbox, relays []outbox.RelayState, unaware []string) bool {
-	viewer, ok := dialect.As[dialect.Viewer](o.Store())
-	if !ok || slices.ContainsFunc(relays, func(r outbox.RelayState) bool { return !slices.Contains(unaware, r.Owner) }) {
+	e := engine.Of(o)
+	if !e.Has.Viewer || slices.ContainsFunc(relays, func(r outbox.RelayState) bool { return !slices.Contains(unaware, r.Owner) }) {
 		return true
 	}
-	lanes, err := viewer.ViewLanes(ctx, o.DB()) // a relay need not send heartbeats
+	lanes, err := e.ViewLanes(ctx, o.DB()) // a relay need not send heartbeats
 	return err != nil || len(unaware) == 0 && slices.ContainsFunc(lanes, func(l dialect.LaneState) bool { return l.Served.Valid && l.Served.V <= TooOld })
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
@@ -20,11 +20,9 @@ type Outcomes struct {
 
 // ReadOutcomes learns whether o is a consumer's. It ignores errors, which older grants cause.
 func ReadOutcomes(ctx context.Context, o *outbox.Outbox) Outcomes {
-	if table, ok := dialect.As[control.Table](o.Store()); ok {
-		state, _ := control.Read(ctx, table, o.DB())
-		if state.Handlers.Consumer != "" {
-			return Outcomes{box: o, consumer: state.Handlers.Consumer, hasHandlers: true}
-		}
+	state, _ := control.Read(ctx, engine.Of(o).Table, o.DB())
+	if state.Handlers.Consumer != "" {
+		return Outcomes{box: o, consumer: state.Handlers.Consumer, hasHandlers: true}
 	}
 	c, _ := ReadConsumer(ctx, o)
 	return Outcomes{box: o, consumer: c.Name}

@@ -7,15 +7,16 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // leavesShelved reports whether the pauses leave out a shelved message. Call it only if some are shelved.
 // It reports false if there is a pause and the shelves cannot be read in a moment.
 func (c Controls) leavesShelved(ctx context.Context, o *outbox.Outbox) bool {
-	controller, ok := dialect.As[dialect.Controller](o.Store())
-	if !ok || !c.Paused() {
-		return !c.Paused()
+	if !c.Paused() {
+		return true
 	}
+	controller := engine.Of(o).Controller
 	left, _ := Within(ctx, glance, func(ctx context.Context) (bool, error) {
 		rules, err := control.Rules(ctx, controller, o.DB())
 		if err != nil {

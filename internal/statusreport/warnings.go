@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
@@ -16,10 +17,10 @@ import (
 // Warnings returns the warnings of an inspection, and those about producers in other languages.
 func Warnings(ctx context.Context, o *outbox.Outbox, found dialect.Inspection) []string {
 	all := slices.Clip(o.Warnings(found))
-	if wrong, age, ok := control.LastWrongHash(ctx, o.Store(), o.DB()); ok {
+	if wrong, age, ok := control.LastWrongHash(ctx, engine.Of(o), o.DB()); ok {
 		all = append(all, fmt.Sprintf("a relay found a wrong key_hash %v ago, in message %.36s of topic %q, so its key may be published out of order: %s; "+
-			"this warning ends a day after the last such message", age.Round(time.Second), wrong.ID, wrong.Topic, sqlroutine.HashRemedy(o.Store(), o.Tables().Prefix)))
+			"this warning ends a day after the last such message", age.Round(time.Second), wrong.ID, wrong.Topic, sqlroutine.HashRemedy(engine.Of(o), o.Tables().Prefix)))
 	}
-	all = append(all, sqlroutine.Warnings(ctx, o.Store(), o.DB())...)
+	all = append(all, sqlroutine.Warnings(ctx, engine.Of(o), o.DB())...)
 	return shell.AddressAll(all, shell.Selector(o.Tables()))
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 // A Step is a transaction that follows a trail. Its checks fail with [dialect.ErrStale]. A nil Step checks nothing.
@@ -58,7 +57,7 @@ func (s *Step) verify(ctx context.Context, tx dialect.Tx, lease dialect.Lease) e
 	rest := s.follows
 	for {
 		n := min(len(rest), dialect.MaxList)
-		err := s.trail.verifier.Verify(ctx, tx, dialect.Witness{Lease: lease, Consumer: s.trail.inbox.Consumer, IDs: rest[:n]})
+		err := s.trail.inbox.Engine.Verify(ctx, tx, dialect.Witness{Lease: lease, Consumer: s.trail.inbox.Consumer, IDs: rest[:n]})
 		rest = rest[n:]
 		if err != nil || len(rest) == 0 {
 			return err
@@ -74,8 +73,8 @@ func (s *Step) Begin(ctx context.Context, tx dialect.Tx, id string) (fresh []boo
 	}
 	s.checked = false
 	in := s.trail.inbox
-	recorder, ok := dialect.As[optional.VerifyingRecorder](in.Store)
-	if !ok || len(s.follows) > dialect.MaxList {
+	recorder := in.Engine.VerifyingRecorder
+	if recorder == nil || len(s.follows) > dialect.MaxList {
 		return nil, nil
 	}
 	isNew, err := recorder.RecordAfter(ctx, tx, dialect.Witness{Lease: s.lease, Consumer: in.Consumer, IDs: s.follows}, id)
@@ -125,7 +124,7 @@ func (s *Step) Committed(ctx context.Context, id string) {
 func (s *Step) Mark(ctx context.Context, tx dialect.Tx) error {
 	in := s.trail.inbox
 	s.mark = "trail " + rand.Text()
-	if _, err := in.Store.Record(ctx, tx, in.Consumer, s.mark); err != nil {
+	if _, err := in.Engine.Store.Record(ctx, tx, in.Consumer, s.mark); err != nil {
 		return err
 	}
 	return s.Check(ctx, tx)

@@ -15,7 +15,7 @@ import (
 	"sync"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -24,8 +24,7 @@ const maxLength = 64
 
 // An Inbox says where a consumer's handlers record their messages.
 type Inbox struct {
-	Dialect  dialect.Dialect
-	Store    dialect.Store
+	Engine   *engine.Engine
 	DB       dialect.DB
 	Tables   dialect.Tables
 	Consumer string
@@ -33,9 +32,8 @@ type Inbox struct {
 
 // A Trail belongs to one lease. It is safe for concurrent use. A nil Trail checks nothing.
 type Trail struct {
-	inbox    *Inbox
-	verifier dialect.Verifier
-	lease    dialect.Lease
+	inbox *Inbox
+	lease dialect.Lease
 
 	mu    sync.Mutex
 	ids   []string
@@ -44,11 +42,10 @@ type Trail struct {
 
 // New returns the trail of a lease, or nil if the engine cannot check one.
 func New(in *Inbox, lease dialect.Lease) *Trail {
-	verifier, ok := dialect.As[dialect.Verifier](in.Store)
-	if !ok {
+	if !in.Engine.Has.Verifier {
 		return nil
 	}
-	return &Trail{inbox: in, verifier: verifier, lease: lease}
+	return &Trail{inbox: in, lease: lease}
 }
 
 // In returns t if its records are in the inbox, and otherwise nil.
@@ -60,10 +57,7 @@ func (t *Trail) In(in *Inbox) *Trail {
 }
 
 // checksLast reports whether a transaction checks the trail only after its handler.
-func (t *Trail) checksLast() bool {
-	_, first := dialect.As[optional.VerifyingRecorder](t.inbox.Store)
-	return !first
-}
+func (t *Trail) checksLast() bool { return t.inbox.Engine.VerifyingRecorder == nil }
 
 // Found adds records that another transaction had written. They may be old, so they prove no others.
 func (t *Trail) Found(ctx context.Context, ids ...string) {
@@ -79,7 +73,7 @@ func (t *Trail) Found(ctx context.Context, ids ...string) {
 // mark replaces the trail's records with a mark, and reports whether it has.
 func (t *Trail) mark(ctx context.Context) bool {
 	step := t.Next()
-	err := sqltx.Run(ctx, t.inbox.Dialect, t.inbox.DB, nil, func(ctx context.Context, tx *sql.Tx) error {
+	err := sqltx.Run(ctx, t.inbox.Engine.Dialect, t.inbox.DB, nil, func(ctx context.Context, tx *sql.Tx) error {
 		return step.Mark(ctx, tx)
 	})
 	if err != nil {
@@ -100,8 +94,8 @@ func (t *Trail) Erase(ctx context.Context) {
 	if len(marks) == 0 {
 		return
 	}
-	_ = sqltx.Run(ctx, t.inbox.Dialect, t.inbox.DB, nil, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := t.verifier.Forget(ctx, tx, t.inbox.Consumer, marks)
+	_ = sqltx.Run(ctx, t.inbox.Engine.Dialect, t.inbox.DB, nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := t.inbox.Engine.Forget(ctx, tx, t.inbox.Consumer, marks)
 		return err
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/outboxtest"
 )
@@ -68,7 +69,7 @@ func TestGuardChecksEveryLane(t *testing.T) {
 	trails := []*trail.Trail{nil}
 	var ids []string
 	for _, consumer := range []string{"billing", "shipping"} {
-		in := &trail.Inbox{Store: s, Consumer: consumer}
+		in := &trail.Inbox{Engine: engine.New(nil, s), Consumer: consumer}
 		for n := range 3 {
 			id := fmt.Sprint(consumer, n)
 			lane := trail.New(in, lease)
@@ -84,7 +85,7 @@ func TestGuardChecksEveryLane(t *testing.T) {
 func TestTransactionWithoutQueriesProvesNoRecord(t *testing.T) {
 	ctx := t.Context()
 	s := &store{cannotRead: true}
-	lane := trail.New(&trail.Inbox{Store: recorder{s}}, lease)
+	lane := trail.New(&trail.Inbox{Engine: engine.New(nil, recorder{s})}, lease)
 	for _, id := range []string{"first", "second"} {
 		step := lane.Next()
 		if fresh, err := step.Begin(ctx, nil, id); len(fresh) > 0 || err != nil {
@@ -103,7 +104,7 @@ func TestFailedMarkProvesNothing(t *testing.T) {
 	ctx := t.Context()
 	box := outboxtest.New(t, outbox.Config{})
 	s := new(store)
-	lane := trail.New(&trail.Inbox{Dialect: box.Dialect(), Store: s, DB: box.DB()}, lease)
+	lane := trail.New(&trail.Inbox{Engine: engine.New(box.Dialect(), s), DB: box.DB()}, lease)
 	ids := make([]string, dialect.MaxList+1)
 	for i := range ids {
 		ids[i] = fmt.Sprintf("%04d", i)

@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/move"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/postgres"
@@ -70,7 +71,7 @@ func newBox(tb testing.TB, engine string) *outbox.Outbox {
 	tb.Cleanup(func() {
 		defer db.Close()
 		if engine != "sqlite" {
-			must(tb, sqlroutine.Drop(context.Background(), box.Store(), db))
+			must(tb, sqlroutine.Drop(context.Background(), storetest.Resolve(box.Store()), db))
 			exec(tb, box, "DROP TABLE {ready}, {parked}, {done}, {lane}, {inbox}, {meta}, {revision}, {progress}, {audit}, {relay}, {receiver}, {control}")
 			must(tb, handle(box).Drop(context.Background()))
 		}

@@ -40,7 +40,7 @@ type canceler func(tx *sql.Tx, id [16]byte) bool
 func (f *fixture) eachCancel(t *testing.T, test func(f *fixture, cancel canceler)) {
 	t.Helper()
 	routinetest.Install(&f.Fixture)
-	e, _ := sqlroutine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Resolved())
 	for name, cancel := range map[string]func(*sql.Tx, [16]byte) (bool, error){
 		"Go": func(tx *sql.Tx, id [16]byte) (bool, error) {
 			return f.Store.(dialect.Canceler).Cancel(t.Context(), tx, id)

@@ -15,7 +15,7 @@ func TestOverLimit(t *testing.T) {
 			slow = `SET STATEMENT max_statement_time = 0.001 FOR ` + slow
 		}
 		err := f.DB.QueryRowContext(t.Context(), f.SQL(slow)).Scan(new(int))
-		if !batchsize.OverLimit(t.Context(), f.Store, err) {
+		if !batchsize.OverLimit(t.Context(), f.Resolved(), err) {
 			t.Errorf("OverLimit(%v) is false, want true", err)
 		}
 	})

@@ -39,7 +39,7 @@ func TestManagedDefaults(t *testing.T) {
 				_, err := box.Migrate(t.Context())
 				f.OK(err)
 				f.OK(box.Check(t.Context()))
-				f.Is("warnings about routines", sqlroutine.Warnings(t.Context(), f.Store, f.DB), "[]")
+				f.Is("warnings about routines", sqlroutine.Warnings(t.Context(), f.Resolved(), f.DB), "[]")
 				f.everything()
 
 				var mode string
@@ -107,7 +107,7 @@ func (f *fixture) checkHeadersWidth() {
 	f.Settle(f.Claim(1, "me"), dialect.Settlement{Failed: []dialect.Failure{{Ref: f.Ref("dead"), Attempts: 1, Dead: true}}})
 	parked, err := f.Store.Parked(f.Context(), f.DB, optional.DeadWithID(dead.ID), 0, 1)
 	f.OK(err)
-	f.Says(f.Store.(optional.Editor).Edit(f.Context(), f.DB, &optional.Edit{Old: &parked[0], Headers: m.Headers}), refusal)
+	f.Says(f.Store.(optional.Builtin).Edit(f.Context(), f.DB, &optional.Edit{Old: &parked[0], Headers: m.Headers}), refusal)
 }
 
 func (f *fixture) checkEntryWidth() {

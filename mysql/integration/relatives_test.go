@@ -135,7 +135,7 @@ func TestRelativesAreRefusedBeforeDDL(t *testing.T) {
 					}
 				}
 
-				_, warning := sqlroutine.Install(t.Context(), f.Store, f.DB)
+				_, warning := sqlroutine.Install(t.Context(), f.Resolved(), f.DB)
 				f.Says(warning, c.want)
 				_, err = conformance.Check(t.Context(), conformance.Target{
 					Dialect: engine.Dialect, Schema: f.Tables.Schema,

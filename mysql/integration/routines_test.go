@@ -41,7 +41,7 @@ func TestRoutinesNeedNoSuper(t *testing.T) {
 		owner.DB = f.Open(dsns.WithDatabase(dsns.WithUser(f.DSN, user, "Pp1secret"), f.Tables.Schema))
 		f.Is("routines created", len(routinetest.Install(&owner)), 4)
 		f.OK(routinetest.Call(&owner, "k"))
-		f.OK(sqlroutine.Drop(f.Context(), f.Store, f.DB))
+		f.OK(sqlroutine.Drop(f.Context(), f.Resolved(), f.DB))
 		f.Exec(`DROP USER ` + user)
 	})
 }
@@ -69,7 +69,7 @@ func TestRoutinesKeepUnknownGrants(t *testing.T) {
 			for _, statement := range statements {
 				f.Exec(fmt.Sprintf(statement, user))
 			}
-			if created, warning := sqlroutine.Install(t.Context(), f.Store, f.Open(dsn)); i == len(changes)-1 {
+			if created, warning := sqlroutine.Install(t.Context(), f.Resolved(), f.Open(dsn)); i == len(changes)-1 {
 				f.Is("routines replaced, and the warning", []any{len(created.Replaced), warning}, "[4 ]")
 			} else {
 				f.Says(warning, "the old routines stay", "mysql.procs_priv")
@@ -96,7 +96,7 @@ func TestRoutinesOfOtherLanes(t *testing.T) {
 		f.Exec("REVOKE CREATE ROUTINE ON {schema}.* FROM " + user)
 		install := func(left string) (sqlroutine.Installed, string) {
 			t.Helper()
-			done, warning := sqlroutine.Install(t.Context(), f.Store, f.Open(dsn))
+			done, warning := sqlroutine.Install(t.Context(), f.Resolved(), f.Open(dsn))
 			f.Is("routines", f.Count(`SELECT COUNT(*) FROM information_schema.routines WHERE routine_schema = ?`, f.Tables.Schema), left)
 			return done, warning
 		}
@@ -128,14 +128,14 @@ func TestTriggerWithoutRoutine(t *testing.T) {
 		} {
 			f.Exec(`CREATE TRIGGER {schema}.placed AFTER INSERT ON {schema}.orders FOR EACH ROW call ` + callee + `('t', NEW.id, 't', '', NULL, @id)`)
 			if warns {
-				f.Says(sqlroutine.Inspect(t.Context(), f.Store, f.DB).Problems, "`placed` calls the routine", "outbox migrate")
+				f.Says(sqlroutine.Inspect(t.Context(), f.Resolved(), f.DB).Problems, "`placed` calls the routine", "outbox migrate")
 				routinetest.Install(&f.Fixture)
-				blind := sqlroutine.Inspect(t.Context(), f.Store, f.Open(dsn))
+				blind := sqlroutine.Inspect(t.Context(), f.Resolved(), f.Open(dsn))
 				f.Says(blind.Warnings, "`placed` calls the routine", "cannot find")
 				f.Is("problems of a user who cannot see the routine", blind.Problems, "[]")
 			}
-			f.Is("warnings with a call of "+callee, sqlroutine.Warnings(t.Context(), f.Store, f.DB), "[]")
-			f.OK(sqlroutine.Drop(t.Context(), f.Store, f.DB))
+			f.Is("warnings with a call of "+callee, sqlroutine.Warnings(t.Context(), f.Resolved(), f.DB), "[]")
+			f.OK(sqlroutine.Drop(t.Context(), f.Resolved(), f.DB))
 			f.Exec(`DROP TRIGGER {schema}.placed`)
 		}
 	})
@@ -152,7 +152,7 @@ func TestTriggerThatNeedsNoRoutine(t *testing.T) {
 			"/* CALL outbox_enqueue(1) */", "-- CALL outbox_enqueue(1)", "# CALL outbox_enqueue(1)",
 		} {
 			f.Exec("CREATE TRIGGER {schema}.noted BEFORE INSERT ON {schema}.placed FOR EACH ROW BEGIN\n" + body + "\nEND")
-			found := sqlroutine.Inspect(t.Context(), f.Store, f.DB)
+			found := sqlroutine.Inspect(t.Context(), f.Resolved(), f.DB)
 			f.Is("findings about "+body, append(found.Problems, found.Warnings...), "[]")
 			f.Exec(`DROP TRIGGER {schema}.noted`)
 		}
@@ -198,7 +198,7 @@ func TestRoutinesScript(t *testing.T) {
 		long.Missing(t, "dump-tools", "mariadb is not installed")
 	}
 	onEach(t, func(t *testing.T, f *fixture) {
-		e, _ := sqlroutine.Of(f.Store)
+		e, _ := sqlroutine.Of(f.Resolved())
 		u := dsns.Parse(f.DSN)
 		password, _ := u.User.Password()
 		for _, charset := range []string{"latin1", "utf8", "utf8mb4", "binary"} {
@@ -214,11 +214,11 @@ func TestRoutinesScript(t *testing.T) {
 			f.Exec(`CALL {schema}.outbox_enqueue('t', NULL, 't', '', '{"headers": {"expirytime": "2099-01-31t12:00:00z"}, "delay": 1}', @id)`)
 			f.Exec(`CALL {schema}.outbox_cancel('0197c3a0-5b1e-7c3d-9a52-3f4b8d0e6a01', @in_time)`)
 			f.Exec(`CALL {schema}.outbox_inbox_record('é', ?, @is_new)`, charset)
-			f.OK(sqlroutine.Drop(t.Context(), f.Store, f.DB))
+			f.OK(sqlroutine.Drop(t.Context(), f.Resolved(), f.DB))
 		}
 		f.Tables.Lanes = 32
 		f.Bind()
-		e, _ = sqlroutine.Of(f.Store)
+		e, _ = sqlroutine.Of(f.Resolved())
 		_, err := f.DB.ExecContext(t.Context(), e.Before[0])
 		f.Says(err, "does not have 32 lanes")
 	})

@@ -26,7 +26,7 @@ func TestRoutineThatDoesNotCompile(t *testing.T) {
 		routinetest.Install(&f.Fixture)
 		err := routinetest.Replace(&f.Fixture, "enqueue_bytes", "END IF;", "END WHAT;")
 		f.Says(err, "OUTBOX_ENQUEUE_BYTES", "could not compile", "line ", "PLS-")
-		e, _ := sqlroutine.Of(f.Store)
+		e, _ := sqlroutine.Of(f.Resolved())
 		f.Says(e.Remedy(err), "report this") // no grant cures a syntax error
 		f.Says(e.Remedy(fmt.Errorf("%w; line 9: PLS-00201: identifier 'UTL_I18N' must be declared", err)), "grant")
 		f.Says(routinetest.Install(&f.Fixture), "outbox_enqueue_bytes")

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/receive"
@@ -50,10 +52,10 @@ func TestFirstStatementSetsTheBound(t *testing.T) {
 				return f.Store.(optional.VerifyingRecorder).RecordAfter(ctx, tx, witness, "new")
 			},
 			"RecordAll": func(ctx context.Context, tx *sql.Tx) (any, error) {
-				return f.Store.(optional.Recorder).RecordAll(ctx, tx, "me", []string{"old"})
+				return f.Store.(optional.Builtin).RecordAll(ctx, tx, "me", []string{"old"})
 			},
 			"RecordedAll": func(ctx context.Context, tx *sql.Tx) (any, error) {
-				return f.Store.(optional.Recorder).RecordedAll(ctx, tx, "me", []string{"new"})
+				return f.Store.(optional.Builtin).RecordedAll(ctx, tx, "me", []string{"new"})
 			},
 			"Forget": func(ctx context.Context, tx *sql.Tx) (any, error) {
 				return f.Store.(dialect.Verifier).Forget(ctx, tx, "me", []string{"new"})
@@ -195,5 +197,30 @@ func TestBoundSparesASlowHandler(t *testing.T) {
 		if !got.fits(deadline, time.Hour) {
 			t.Errorf("a handler with a timeout of an hour has the bounds %v", got)
 		}
+	})
+}
+
+// A lost operator must not keep a lane or the done table locked.
+func TestOperatorsTransactionsAreBounded(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		var bounded bool
+		db := sqlhook.Open(f.DB, sqlhook.Hooks{Before: func(s sqlhook.Statement) error {
+			if s.InTx && strings.Contains(s.SQL, "SET LOCAL idle_in_transaction_session_timeout") {
+				bounded = true
+			}
+			return nil
+		}})
+		defer db.Close()
+		check := func(_ any, err error) {
+			t.Helper()
+			f.OK(err)
+			if !bounded {
+				t.Error("the transaction may idle for ever")
+			}
+			bounded = false
+		}
+		check(f.Store.(dialect.ReadyDiscarder).DiscardReady(t.Context(), db, 1, []dialect.Ref{{Place: 1}}))
+		check(f.Store.(dialect.Partitioner).PartitionDone(t.Context(), db))
+		check(f.Store.(dialect.Partitioner).KeepPartitions(t.Context(), db, time.Hour))
 	})
 }

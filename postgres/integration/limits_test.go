@@ -18,7 +18,7 @@ func TestOverLimit(t *testing.T) {
 			`DO $$ BEGIN RAISE lock_not_available; END $$`:           false,
 		} {
 			_, err := f.DB.ExecContext(t.Context(), text)
-			f.Is(text, batchsize.OverLimit(t.Context(), f.Store, err), want)
+			f.Is(text, batchsize.OverLimit(t.Context(), f.Resolved(), err), want)
 		}
 	})
 }

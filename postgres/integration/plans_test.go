@@ -68,7 +68,7 @@ func TestStalePlanOfWatch(t *testing.T) {
 		f.ExecIn(session, `RESET enable_seqscan`) // for the meter; the plan is cached
 		var reads int64
 		f.Await("a count of the reads", func() bool {
-			reads, err = f.Store.(optional.Meter).Reads(t.Context(), session, "{parked}", look)
+			reads, err = f.Store.(optional.Builtin).Reads(t.Context(), session, "{parked}", look)
 			return err == nil
 		})
 		if reads > 40 {

@@ -118,7 +118,7 @@ func TestRelativesExplainErrors(t *testing.T) {
 		explained(f.Store.(dialect.Partitioner).PartitionDone(f.Context(), db))
 
 		db.lacks = regexp.MustCompile(`plpgsql`)
-		_, warning := sqlroutine.Install(f.Context(), f.Store, db)
+		_, warning := sqlroutine.Install(f.Context(), f.Resolved(), db)
 		f.Says(warning, name, "outbox conformance")
 	})
 }

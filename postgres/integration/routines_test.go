@@ -34,9 +34,9 @@ func TestRoutines(t *testing.T) {
 func TestRoutinesLeaveOverloads(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Exec(`CREATE FUNCTION {schema}.outbox_enqueue(a text, b text, c text, d text) RETURNS int LANGUAGE sql AS 'SELECT 1'`)
-		_, warning := sqlroutine.Install(t.Context(), f.Store, f.DB)
+		_, warning := sqlroutine.Install(t.Context(), f.Resolved(), f.DB)
 		f.Says(warning, "outbox_enqueue", "a routine of yours")
-		f.OK(sqlroutine.Drop(t.Context(), f.Store, f.DB))
+		f.OK(sqlroutine.Drop(t.Context(), f.Resolved(), f.DB))
 		f.Exec(`SELECT {schema}.outbox_enqueue('a', 'b', 'c', 'd') + 1`)
 	})
 }
@@ -64,7 +64,7 @@ func TestRoutinesKeepTheirSchema(t *testing.T) {
 			_, err := fresh.ExecContext(t.Context(), f.SQL("SELECT {schema}.outbox_"+call))
 			f.Says(err, "a schema of another name", "outbox migrate")
 		}
-		f.Says(sqlroutine.Warnings(t.Context(), f.Store, f.DB), "another schema")
+		f.Says(sqlroutine.Warnings(t.Context(), f.Resolved(), f.DB), "another schema")
 		f.Is("routines replaced", len(routinetest.Install(&f.Fixture)), 4)
 		f.OK(routinetest.Call(&f.Fixture, "k"))
 		f.Is("messages", f.Count(`SELECT count(*) FROM {ready}`), 2)
@@ -109,7 +109,7 @@ func TestRoutinesScript(t *testing.T) {
 		long.Missing(t, "dump-tools", "psql is not installed")
 	}
 	onEach(t, func(t *testing.T, f *fixture) {
-		e, _ := sqlroutine.Of(storetest.Bound(t, engine.Dialect, dialect.Tables{Prefix: f.Tables.Prefix, Lanes: f.Tables.Lanes}))
+		e, _ := sqlroutine.Of(storetest.Resolve(storetest.Bound(t, engine.Dialect, dialect.Tables{Prefix: f.Tables.Prefix, Lanes: f.Tables.Lanes})))
 		path := "public, " + f.Tables.Schema
 		out, err := client(t.Context(), f.DSN, []byte("SET search_path = "+path+";\n"+sqlroutine.Script(e, "")+`\echo end`+"\nSHOW search_path;"),
 			"psql", "--no-psqlrc", "--quiet", "--tuples-only", "--no-align", "--set=ON_ERROR_STOP=1")
@@ -119,8 +119,8 @@ func TestRoutinesScript(t *testing.T) {
 		f.OK(routinetest.Call(&f.Fixture, "k"))
 
 		// By default, psql goes on after an error.
-		f.OK(sqlroutine.Drop(t.Context(), f.Store, f.DB))
-		e, _ = sqlroutine.Of(storetest.Bound(t, engine.Dialect, dialect.Tables{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix, Lanes: 32}))
+		f.OK(sqlroutine.Drop(t.Context(), f.Resolved(), f.DB))
+		e, _ = sqlroutine.Of(storetest.Resolve(storetest.Bound(t, engine.Dialect, dialect.Tables{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix, Lanes: 32})))
 		_, err = client(t.Context(), f.DSN, []byte(sqlroutine.Script(e, "")+"\\set ON_ERROR_STOP 1\nSELECT 1 / 0;"), "psql", "--no-psqlrc")
 		f.Says(err, "does not have 32 lanes")
 		f.Is("functions", f.Count(`SELECT count(*) FROM pg_proc WHERE pronamespace = $1::text::regnamespace`, f.Tables.Schema), 0)

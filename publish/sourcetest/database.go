@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/receive"
@@ -95,7 +96,7 @@ func (d *database) notices() []statusreport.Loss {
 }
 
 func (d *database) hasPositions() bool {
-	table := position.TableOf(d.outbox.Dialect(), d.outbox.Store(), d.outbox.DB())
+	table := position.TableOf(engine.Of(d.outbox), d.outbox.DB())
 	if table == nil {
 		return false
 	}

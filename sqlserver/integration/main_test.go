@@ -135,7 +135,7 @@ func (f *fixture) drop() error {
 	ctx := context.Background()
 	store, err := engine.Dialect.Bind(dialect.Tables{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix, Lanes: lanes})
 	if err == nil {
-		err = sqlroutine.Drop(ctx, store, f.DB)
+		err = sqlroutine.Drop(ctx, storetest.Resolve(store), f.DB)
 	}
 	if err != nil {
 		return err

@@ -60,7 +60,7 @@ func TestRoutinesReadZones(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.needsUTF8()
 		routinetest.Install(&f.Fixture)
-		e, _ := sqlroutine.Of(f.Store)
+		e, _ := sqlroutine.Of(f.Resolved())
 		text := sql.Null[string]{V: "t", Valid: true}
 		for value, want := range map[string]bool{
 			"2099-01-31 12:00:00.1234567 +02:00": true, "2099-01-31t12:00:00z": true, "2099-01-31T12:00:00-02": true, "2099-01-31T12:00:00+0230": true,
@@ -85,7 +85,7 @@ func TestRoutinesStayWithTables(t *testing.T) {
 		_, dbo, f := twoSchemas(t, d)
 		dbo.needsUTF8()
 		dbo.Migrate()
-		_, warning := sqlroutine.Install(t.Context(), f.Store, f.DB)
+		_, warning := sqlroutine.Install(t.Context(), f.Resolved(), f.DB)
 		f.Says(warning, "the user's default schema is", "--schema")
 		f.Is("routines created", len(routinetest.Install(&dbo.Fixture)), 4)
 		f.Is("created once they exist", routinetest.Install(&f.Fixture), "[]")

@@ -23,6 +23,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
@@ -220,12 +221,12 @@ func (d *demo) dropTables(ctx context.Context) error {
 	for _, t := range d.tables() {
 		drop(t.name) // an embedded consumer's tables are removed with the folder
 	}
-	errs = append(errs, sqlroutine.Drop(ctx, d.shop.Store(), d.shop.DB()), sqlroutine.Drop(ctx, d.far.Store(), d.far.DB()))
+	errs = append(errs, sqlroutine.Drop(ctx, engine.Of(d.shop), d.shop.DB()), sqlroutine.Drop(ctx, engine.Of(d.far), d.far.DB()))
 	for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_revision", "_progress", "_audit", "_relay", "_receiver", "_control", "_meta"} {
 		drop(d.prefix + suffix)
 		drop(d.far.Tables().Prefix + suffix)
 	}
-	if mover, ok := dialect.As[dialect.Mover](d.shop.Store()); ok {
+	if mover := engine.Of(d.shop).Mover; mover != nil {
 		errs = append(errs, mover.Move(d.shop.DB()).Drop(ctx))
 	}
 	return errors.Join(errs...)
@@ -377,13 +378,13 @@ func (d *demo) awaitVictim(ctx context.Context, relays *relays, messages int, wr
 
 // lanesOf counts the lanes that a relay owns.
 func (d *demo) lanesOf(ctx context.Context, owner string) (n int, err error) {
-	viewer, ok := dialect.As[dialect.Viewer](d.shop.Store())
-	if !ok { // this query needs an owner that compares with text
+	e := engine.Of(d.shop)
+	if !e.Has.Viewer { // this query needs an owner that compares with text
 		query := fmt.Sprintf("SELECT count(*) FROM %s_lane WHERE owner = '%s'", d.prefix, owner)
 		err = d.shop.DB().QueryRowContext(ctx, query).Scan(&n)
 		return n, err
 	}
-	lanes, err := viewer.ViewLanes(ctx, d.shop.DB())
+	lanes, err := e.ViewLanes(ctx, d.shop.DB())
 	for _, l := range lanes {
 		if l.Owner == owner {
 			n++

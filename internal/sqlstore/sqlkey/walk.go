@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
-	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -23,8 +23,8 @@ type Search struct {
 	// Step is the most rows that a step examines. New sets it to [StepRows].
 	Step int
 
-	e             engine
-	store         dialect.Store
+	e             syntax
+	store         dialect.Limited
 	db            dialect.DB
 	key           string
 	hash          int64
@@ -33,12 +33,11 @@ type Search struct {
 }
 
 // New returns a search for key, and reports whether the store supports one.
-func New(store dialect.Store, db dialect.DB, key string) (*Search, bool) {
-	describer, ok := dialect.As[optional.Describer](store)
-	if !ok {
+func New(store *engine.Engine, db dialect.DB, key string) (*Search, bool) {
+	if !store.Has.Builtin {
 		return nil, false
 	}
-	e := engine{describer.SQL()}
+	e := syntax{store.SQL()}
 	if e.Ordered != nil {
 		e.Read, e.Write = e.Ordered, e.Ordered
 	}

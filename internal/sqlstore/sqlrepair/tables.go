@@ -16,13 +16,8 @@ type Tables struct {
 	db dialect.DB
 }
 
-// New returns the tables of a store, or nil if it is no [optional.Describer].
-func New(store dialect.Store, db dialect.DB) *Tables {
-	describer, ok := dialect.As[optional.Describer](store)
-	if !ok {
-		return nil
-	}
-	e := describer.SQL()
+// New returns the tables that e describes.
+func New(e optional.SQL, db dialect.DB) *Tables {
 	e.Limit = cmp.Or(e.PageLimit, e.Limit)
 	return &Tables{e, db}
 }

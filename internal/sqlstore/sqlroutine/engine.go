@@ -5,12 +5,13 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 // Of returns the routines of a store, and reports whether it has any.
-func Of(store dialect.Store) (optional.Routines, bool) {
-	if host, ok := dialect.As[optional.RoutineHost](store); ok {
+func Of(store *engine.Engine) (optional.Routines, bool) {
+	if host := store.RoutineHost; host != nil {
 		return host.Routines(), true
 	}
 	return optional.Routines{}, false
@@ -66,7 +67,7 @@ func Parse(script string, t dialect.Tables, expand func(string) string) (routine
 }
 
 // HashRemedy says how to repair a producer that stores wrong hashes. It names the routine only if the engine has one.
-func HashRemedy(store dialect.Store, prefix string) string {
+func HashRemedy(store *engine.Engine, prefix string) string {
 	const fix = "fix the producer's hash as docs/producers.md says"
 	if _, ok := Of(store); ok {
 		return "enqueue with the routine " + prefix + "_enqueue, or " + fix

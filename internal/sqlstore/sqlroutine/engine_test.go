@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/optional"
 )
 
@@ -13,7 +14,7 @@ type host struct{ dialect.Store }
 func (host) Routines() optional.Routines { return optional.Routines{} }
 
 func TestHashRemedyNamesTheRoutineIfThereIsOne(t *testing.T) {
-	with, without := HashRemedy(host{}, "shop"), HashRemedy(struct{ dialect.Store }{}, "shop")
+	with, without := HashRemedy(engine.New(nil, host{}), "shop"), HashRemedy(engine.New(nil, struct{ dialect.Store }{}), "shop")
 	if !strings.Contains(with, "shop_enqueue") || strings.Contains(without, "enqueue") {
 		t.Errorf("the remedy is %q with routines and %q without, want shop_enqueue only in the first", with, without)
 	}

@@ -8,13 +8,14 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/diagnose"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 // Inspect reports a routine that does not fit the outbox, or is missing although a trigger calls it. It is a problem
 // if the trigger is known to fail. Other missing routines get no finding, because they are optional and the user
 // may be unable to see them.
-func Inspect(ctx context.Context, store dialect.Store, db dialect.DB) (in diagnose.Report) {
+func Inspect(ctx context.Context, store *engine.Engine, db dialect.DB) (in diagnose.Report) {
 	e, ok := Of(store)
 	if !ok {
 		return in
@@ -48,7 +49,7 @@ func Inspect(ctx context.Context, store dialect.Store, db dialect.DB) (in diagno
 }
 
 // Warnings returns all findings of [Inspect]. None of them stops the outbox itself.
-func Warnings(ctx context.Context, store dialect.Store, db dialect.DB) []string {
+func Warnings(ctx context.Context, store *engine.Engine, db dialect.DB) []string {
 	in := Inspect(ctx, store, db)
 	return append(in.Problems, in.Warnings...)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
@@ -22,7 +23,7 @@ func (i Installed) All() []string {
 
 // Install creates the store's routines that are missing or out of date. It writes nothing if all are current. The
 // outbox works without them, so a failure is only a warning, which ends with its remedy.
-func Install(ctx context.Context, store dialect.Store, db dialect.DB) (done Installed, warning string) {
+func Install(ctx context.Context, store *engine.Engine, db dialect.DB) (done Installed, warning string) {
 	e, ok := Of(store)
 	if !ok {
 		return Installed{}, ""
@@ -116,7 +117,7 @@ func versionOf(f optional.FoundRoutine) (v int) {
 }
 
 // Drop drops the store's routines, if it has any. It leaves a user's routines alone.
-func Drop(ctx context.Context, store dialect.Store, db dialect.DB) error {
+func Drop(ctx context.Context, store *engine.Engine, db dialect.DB) error {
 	e, ok := Of(store)
 	if !ok {
 		return nil

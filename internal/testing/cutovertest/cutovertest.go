@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
@@ -89,7 +90,7 @@ func (c *cutover) leaveAndReturn() {
 
 // awaitStopNote starts and stops receivers until the position has Group.StopNote. A stop gives up if the machine is slow.
 func (c *cutover) awaitStopNote() {
-	table := position.TableOf(c.outbox.Dialect(), c.outbox.Store(), c.outbox.DB())
+	table := position.TableOf(engine.Of(c.outbox), c.outbox.DB())
 	await.True(c, "the note of a stop", func() bool {
 		positions, err := table.List(c.Context())
 		c.must(err)

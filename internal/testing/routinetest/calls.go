@@ -17,7 +17,7 @@ import (
 // Install creates the fixture's routines without a warning, and returns the names of those that it created.
 func Install(f *storetest.Fixture) []string {
 	f.Helper()
-	created, warning := sqlroutine.Install(f.Context(), f.Store, f.DB)
+	created, warning := sqlroutine.Install(f.Context(), f.Resolved(), f.DB)
 	f.Is("warning", warning, "")
 	return created.All()
 }
@@ -32,7 +32,7 @@ func Call(f *storetest.Fixture, key string) error {
 // enqueue is like [Call], for any arguments but topic and type. It returns the message's id.
 func enqueue(f *storetest.Fixture, c optional.RoutineCall) (id string, err error) {
 	f.Helper()
-	e, _ := sqlroutine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Resolved())
 	c.Topic = sql.Null[string]{V: cmp.Or(c.Key.V, "t"), Valid: true}
 	c.Type = c.Topic
 	tx, err := f.DB.BeginTx(f.Context(), nil)
@@ -46,7 +46,7 @@ func enqueue(f *storetest.Fixture, c optional.RoutineCall) (id string, err error
 
 // cancel calls the routine that cancels, and ends its transaction with end.
 func cancel(f *storetest.Fixture, id string, end func(*sql.Tx) error) (bool, error) {
-	e, _ := sqlroutine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Resolved())
 	tx := f.Begin()
 	defer tx.Rollback() //nolint:errcheck // it does nothing after the end
 	inTime, err := e.Cancel(f.Context(), tx, id)
@@ -60,7 +60,7 @@ func cancel(f *storetest.Fixture, id string, end func(*sql.Tx) error) (bool, err
 func record(f *storetest.Fixture) error { return recordID(f, "id") }
 
 func recordID(f *storetest.Fixture, id string) error {
-	e, _ := sqlroutine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Resolved())
 	tx := f.Begin()
 	defer tx.Rollback() //nolint:errcheck // only the call matters
 	_, err := e.Record(f.Context(), tx, "consumer", id)
@@ -92,7 +92,7 @@ func Outdate(f *storetest.Fixture) {
 // Replace drops the fixture's routine with that suffix, and creates it with old replaced in its text. If old is empty,
 // the routine stays dropped.
 func Replace(f *storetest.Fixture, suffix, old, instead string) error {
-	e, _ := sqlroutine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Resolved())
 	name := f.Tables.Prefix + "_" + suffix
 	return e.Alter(f.Context(), f.DB, func(tx *sql.Tx) error {
 		found, err := e.List(f.Context(), tx)

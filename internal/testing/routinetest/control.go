@@ -42,7 +42,7 @@ func (s Suite) cancel(owner *storetest.Fixture) {
 	f.Is("result before a rollback", fmt.Sprint(cancel(f, id, rollback)), "true <nil>")
 	f.Is("messages", f.Messages(), before)
 
-	e, _ := sqlroutine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Resolved())
 	again := sql.Null[string]{V: "again", Valid: true}
 	f.Is("result before an enqueue with the same id", fmt.Sprint(cancel(f, id, func(tx *sql.Tx) error {
 		if _, err := e.Enqueue(f.Context(), tx, optional.RoutineCall{Topic: again, Type: again, ID: id, Delay: time.Hour}); err != nil {
@@ -113,7 +113,7 @@ func deadline(f *storetest.Fixture) {
 // CancelAwaitsReschedule checks that a cancel which waits for a reschedule gets the new row.
 func CancelAwaitsReschedule(f *storetest.Fixture) {
 	Install(f)
-	e, _ := sqlroutine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Resolved())
 	ctx, store, m := f.Context(), f.Store.(dialect.Canceler), storetest.Message("later", storetest.Key(1))
 	m.Delay = time.Hour
 	for name, cancel := range map[string]func(*sql.Tx) (bool, error){

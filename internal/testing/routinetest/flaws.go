@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/harness/race"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // A flaw is a deliberate bug in the routines. The scenario must fail and say want.
@@ -96,7 +97,7 @@ func (s flawedStore) Unwrap() dialect.Store { return s.Store }
 
 // Routines implements [optional.RoutineHost].
 func (s flawedStore) Routines() optional.Routines {
-	sound, _ := sqlroutine.Of(s.Store)
+	sound, _ := sqlroutine.Of(storetest.Resolve(s.Store))
 	e, f := sound, s.flaw
 	e.Enqueue = func(ctx context.Context, tx *sql.Tx, c optional.RoutineCall) (string, error) {
 		if f.call != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // SuiteLeavesNone checks that the suite drops the routines that its scenarios create.
@@ -60,7 +61,7 @@ func LeavesNone(t *testing.T, d dialect.Dialect, open func(context.Context) (*sq
 
 // List returns the store's routines that exist on the server.
 func List(ctx context.Context, store dialect.Store, db *sql.DB) (found []optional.FoundRoutine, err error) {
-	if e, ok := sqlroutine.Of(store); ok {
+	if e, ok := sqlroutine.Of(storetest.Resolve(store)); ok {
 		err = e.Read(ctx, db, func(tx *sql.Tx) (err error) {
 			found, err = e.List(ctx, tx)
 			return err

@@ -85,7 +85,7 @@ type paused struct {
 
 // Routines implements [optional.RoutineHost].
 func (p paused) Routines() optional.Routines {
-	e, _ := sqlroutine.Of(p.Store)
+	e, _ := sqlroutine.Of(storetest.Resolve(p.Store))
 	read := e.Read
 	e.Read = func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
 		defer p.pause()
@@ -101,7 +101,7 @@ func atOnce(f *storetest.Fixture) {
 	looked.Add(len(warnings))
 	store := paused{f.Store, func() { looked.Done(); looked.Wait() }}
 	for i := range warnings {
-		all.Go(func() { _, warnings[i] = sqlroutine.Install(f.Context(), store, f.DB) })
+		all.Go(func() { _, warnings[i] = sqlroutine.Install(f.Context(), storetest.Resolve(store), f.DB) })
 	}
 	all.Wait()
 	f.Is("warnings", strings.Join(warnings, ""), "")
@@ -111,17 +111,17 @@ func atOnce(f *storetest.Fixture) {
 // overtaken checks that a program leaves the routines alone if another has created them since it looked.
 func overtaken(f *storetest.Fixture) {
 	store := paused{f.Store, func() { f.Is("created by the faster", Install(f), allRoutines) }}
-	created, warning := sqlroutine.Install(f.Context(), store, f.DB)
+	created, warning := sqlroutine.Install(f.Context(), storetest.Resolve(store), f.DB)
 	f.Is("created and warning", fmt.Sprint(created.All(), warning), "[]")
 }
 
 func missing(f *storetest.Fixture) {
 	Install(f)
 	f.OK(Replace(f, "enqueue", "", ""))
-	f.Is("warnings", sqlroutine.Warnings(f.Context(), f.Store, f.DB), "[]")
+	f.Is("warnings", sqlroutine.Warnings(f.Context(), f.Resolved(), f.DB), "[]")
 	f.Is("created", Install(f), "[outbox_enqueue]")
 	f.OK(Call(f, "k"))
-	f.OK(sqlroutine.Drop(f.Context(), f.Store, f.DB))
+	f.OK(sqlroutine.Drop(f.Context(), f.Resolved(), f.DB))
 	f.Is("created after Drop", Install(f), allRoutines)
 }
 
@@ -139,9 +139,9 @@ func otherLanes(f *storetest.Fixture) {
 	f.Tables.Lanes = 12
 	f.Bind()
 	f.Migrate()
-	f.Says(sqlroutine.Warnings(f.Context(), f.Store, f.DB), "number of lanes", "outbox migrate")
+	f.Says(sqlroutine.Warnings(f.Context(), f.Resolved(), f.DB), "number of lanes", "outbox migrate")
 	f.Is("log", migrateWarning(f), "")
-	f.Is("warnings", sqlroutine.Warnings(f.Context(), f.Store, f.DB), "[]")
+	f.Is("warnings", sqlroutine.Warnings(f.Context(), f.Resolved(), f.DB), "[]")
 	f.OK(Call(f, "42"))
 	f.Is("lane", f.Count(`SELECT lane FROM {ready}`), dialect.LaneOfKey(dialect.KeyHash("42"), 12))
 }
@@ -157,8 +157,8 @@ func versions(f *storetest.Fixture) {
 func (s Suite) upgrade(f *storetest.Fixture) {
 	Outdate(f)
 	producer, consumer := f.Role(s.As, conformance.Producer), f.Role(s.As, conformance.Consumer)
-	f.Says(sqlroutine.Warnings(f.Context(), f.Store, f.DB), "out of date")
-	done, warning := sqlroutine.Install(f.Context(), f.Store, f.DB)
+	f.Says(sqlroutine.Warnings(f.Context(), f.Resolved(), f.DB), "out of date")
+	done, warning := sqlroutine.Install(f.Context(), f.Resolved(), f.DB)
 	f.Is("written, created without grants, warning", []any{done.All(), done.Created, warning}, []any{allRoutines, "[]", ""})
 	f.Is("replaced again", Install(f), "[]")
 	f.OK(Call(producer, "k"))
@@ -189,7 +189,7 @@ func (s Suite) usersOwn(f *storetest.Fixture) {
 	mark := sqlroutine.Mark(f.Tables.Lanes)
 	f.OK(Replace(f, "inbox_record", mark, "mine"))
 	f.Says(migrateWarning(f), "outbox_inbox_record", "a routine of yours")
-	f.OK(sqlroutine.Drop(f.Context(), f.Store, f.DB))
+	f.OK(sqlroutine.Drop(f.Context(), f.Resolved(), f.DB))
 	f.OK(record(f))
 	f.Is("the consumer may call it", record(f.Role(s.As, conformance.Consumer)) == nil, s.Public)
 	f.OK(Replace(f, "inbox_record", "", "")) // the fixture would not drop it

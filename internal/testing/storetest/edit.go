@@ -23,7 +23,7 @@ func (f *Fixture) parkedRow(topic string) *dialect.Parked {
 
 // edit gives a row the headers {"a":"ä"} and a new payload.
 func (f *Fixture) edit(old *dialect.Parked, payload []byte) error {
-	editor, _ := dialect.As[optional.Editor](f.Store)
+	editor, _ := dialect.As[optional.Builtin](f.Store)
 	return editor.Edit(f.Context(), f.DB, &optional.Edit{Old: old, Headers: `{"a":"ä"}`, Payload: payload})
 }
 

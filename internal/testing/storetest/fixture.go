@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // Lanes is the number of lanes of a fixture. Most tests work in lane 1.
@@ -30,6 +31,12 @@ type Fixture struct {
 	change func(dialect.Store) // if set, mutates each new store
 	stop   <-chan struct{}     // Await ends when this is closed
 }
+
+// Resolved returns the store as an outbox sees it.
+func (f *Fixture) Resolved() *engine.Engine { return engine.New(f.Engine.Dialect, f.Store) }
+
+// Resolve is like [Fixture.Resolved] for any store. The result has no dialect.
+func Resolve(store dialect.Store) *engine.Engine { return engine.New(nil, store) }
 
 // New returns a fixture bound to a random schema. It creates nothing in the database.
 func New(tb testing.TB, e *Engine, dsn string) Fixture {

@@ -119,7 +119,7 @@ func testOneRecord(f *Fixture) {
 	})
 	f.Receive(c, "k", 1, 2, 3)
 	f.OK(c.Run(f.Context()))
-	if _, drops := f.Store.(optional.Recorder); drops {
+	if _, drops := f.Store.(optional.Builtin); drops {
 		f.Is("records of two handled messages and a dead one", f.Count(`SELECT COUNT(*) FROM {inbox}`), 3)
 	}
 	f.Receive(c, "k", 1, 2, 3)
@@ -136,7 +136,7 @@ func testForget(f *Fixture) {
 	missing, err := f.Store.(dialect.Verifier).Forget(f.Context(), tx, "me", []string{`"`, "b"})
 	f.OK(err)
 	f.Is("missing", missing, false)
-	if recorder, ok := f.Store.(optional.Recorder); ok {
+	if recorder, ok := f.Store.(optional.Builtin); ok {
 		recorded, err := recorder.RecordedAll(f.Context(), tx, "me", []string{`"`, "A", "a", "b", "c"})
 		f.OK(err)
 		f.Is("recorded", recorded, "[false false true false true]")

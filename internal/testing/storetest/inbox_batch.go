@@ -95,7 +95,7 @@ func testRecordedAllPasses(f *Fixture) {
 		if _, err := f.recordAll(tx, "me", "a", "d"); err != nil {
 			return false, err
 		}
-		recorded, err = f.Store.(optional.Recorder).RecordedAll(f.Context(), tx, "me", []string{"a", "a ", "c", "d"})
+		recorded, err = f.Store.(optional.Builtin).RecordedAll(f.Context(), tx, "me", []string{"a", "a ", "c", "d"})
 		return true, err
 	})
 	f.Is("recorded", recorded, "[true false false true]")

@@ -20,6 +20,7 @@ import (
 // errTooLong as a statement timeout.
 type watchedKeys struct {
 	dialect.Store
+	optional.Builtin
 	before func(write bool) error
 	saw    func(statement string) // may be nil
 }
@@ -32,8 +33,7 @@ var (
 func (watchedKeys) OverLimit(err error) bool { return errors.Is(err, errTooLong) }
 
 func (w watchedKeys) SQL() optional.SQL {
-	describer, _ := dialect.As[optional.Describer](w.Store)
-	e := describer.SQL()
+	e := w.Builtin.SQL()
 	if e.Ordered != nil { // it would not tell reads from writes
 		e.Read, e.Write, e.Ordered = e.Ordered, e.Ordered, nil
 	}
@@ -60,9 +60,9 @@ func (f *Fixture) search(key string, step int, before func(write bool) error) *s
 	f.Helper()
 	store := f.Store
 	if before != nil {
-		store = watchedKeys{Store: store, before: before}
+		store = watchedKeys{Store: store, Builtin: f.Resolved().Builtin, before: before}
 	}
-	s, ok := sqlkey.New(store, f.DB, key)
+	s, ok := sqlkey.New(Resolve(store), f.DB, key)
 	f.Is("can search by key", ok, true)
 	s.Step = step
 	return s
@@ -400,7 +400,7 @@ func testEraseDuringMove(f *Fixture) {
 func (f *Fixture) checkErase(owner *Fixture) {
 	owner.Clear()
 	owner.everyState(Key(0))
-	s, _ := sqlkey.New(f.Store, f.DB, Key(0))
+	s, _ := sqlkey.New(f.Resolved(), f.DB, Key(0))
 	n, err := s.Erase(f.Context())
 	f.OK(err)
 	f.Is("erased", n.Erased, 3)
@@ -413,11 +413,11 @@ func (f *Fixture) KeyStatements() string {
 	f.Helper()
 	f.everyState(Key(0))
 	var list []string
-	s, _ := sqlkey.New(watchedKeys{Store: f.Store, before: func(bool) error { return nil }, saw: func(text string) {
+	s, _ := sqlkey.New(Resolve(watchedKeys{Store: f.Store, Builtin: f.Resolved().Builtin, before: func(bool) error { return nil }, saw: func(text string) {
 		if text = "-- key --\n" + text + "\n"; !slices.Contains(list, text) {
 			list = append(list, text)
 		}
-	}}, f.DB, Key(0))
+	}}), f.DB, Key(0))
 	_, err := s.Erase(f.Context())
 	f.OK(err)
 	return strings.NewReplacer(f.Tables.Schema, "shop", strings.ToUpper(f.Tables.Schema), "SHOP").Replace(strings.Join(list, "\n"))

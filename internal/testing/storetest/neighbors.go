@@ -13,7 +13,7 @@ func (f *Fixture) CheckNeighbors() {
 	for schema, want := range map[string]bool{f.Tables.Schema: true, "elsewhere": false, "": false} {
 		store, err := f.Engine.Dialect.Bind(dialect.Tables{Schema: schema, Prefix: "absent", Lanes: 1})
 		f.OK(err)
-		catalog, _ := dialect.As[optional.Catalog](store)
+		catalog, _ := dialect.As[optional.Builtin](store)
 		names, err := catalog.Neighbors(f.Context(), f.DB)
 		f.OK(err)
 		for _, suffix := range []string{"_meta", "_parked"} {

@@ -17,7 +17,7 @@ import (
 func (f *Fixture) CheckReports() {
 	report := func(owner, text string, keep time.Duration) {
 		f.Helper()
-		f.OK(f.Store.(optional.Reporter).Report(f.Context(), f.DB, owner, text, keep))
+		f.OK(f.Store.(optional.Builtin).Report(f.Context(), f.DB, owner, text, keep))
 	}
 	const ages = 60 * 365 * 24 * time.Hour
 	me, long := "ä'"+strings.Repeat("x", 125), strings.Repeat(`"\é😀`, optional.MaxReport/8)
@@ -42,7 +42,7 @@ func (f *Fixture) CheckReports() {
 // reports returns the reports, sorted by owner.
 func (f *Fixture) reports() []optional.Report {
 	f.Helper()
-	list, err := f.Store.(optional.Reporter).Reports(f.Context(), f.DB)
+	list, err := f.Store.(optional.Builtin).Reports(f.Context(), f.DB)
 	f.OK(err)
 	slices.SortFunc(list, func(a, b optional.Report) int { return strings.Compare(a.Owner, b.Owner) })
 	return list
@@ -50,7 +50,7 @@ func (f *Fixture) reports() []optional.Report {
 
 // testReports lets several receivers report at once. Each deletes the others' reports.
 func testReports(f *Fixture) {
-	reporter := f.Store.(optional.Reporter)
+	reporter := f.Store.(optional.Builtin)
 	var wg sync.WaitGroup
 	for i := range 4 {
 		wg.Go(func() {
@@ -70,11 +70,11 @@ func testReports(f *Fixture) {
 	f.HasClass(err, dialect.Missing)
 }
 
-// recordAll records the ids, and returns those that were new. Unlike [sqlstore.RecordAll], it gives
+// recordAll records the ids, and returns those that were new. Unlike Engine.RecordAll, it gives
 // even a single id to a Recorder, which may get one as the last part of a long list.
 func (f *Fixture) recordAll(tx dialect.Tx, consumer string, ids ...string) (fresh []string, err error) {
 	var isNew []bool
-	if recorder, ok := f.Store.(optional.Recorder); ok {
+	if recorder, ok := f.Store.(optional.Builtin); ok {
 		isNew, err = recorder.RecordAll(f.Context(), tx, consumer, ids)
 	} else {
 		isNew, err = sqlstore.RecordEach(f.Context(), f.Store, tx, consumer, ids)

@@ -22,7 +22,7 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(f.TryInsert(delayed, Message("b", Key(0)), Message("c", Key(0))))
 	f.discardEach("a b")
 
-	ctx, tables, before := f.Context(), sqlrepair.New(f.Store, f.DB), len(executed())
+	ctx, tables, before := f.Context(), sqlrepair.New(f.Resolved().SQL(), f.DB), len(executed())
 	rows := func(list []sqlrepair.Row, err error) []sqlrepair.Row {
 		f.OK(err)
 		return list
@@ -50,9 +50,9 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 func (f *Fixture) CallStatements(executed func() []string) string {
 	f.Helper()
 	ctx := f.Context()
-	_, warning := sqlroutine.Install(ctx, f.Store, f.DB)
+	_, warning := sqlroutine.Install(ctx, f.Resolved(), f.DB)
 	f.Is("warning", warning, "")
-	e, _ := sqlroutine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Resolved())
 	before := len(executed())
 	tx, err := f.DB.BeginTx(ctx, nil)
 	f.OK(err)
@@ -67,7 +67,7 @@ func (f *Fixture) CallStatements(executed func() []string) string {
 	_, err = e.Record(ctx, tx, "x", id)
 	f.OK(err)
 	f.OK(tx.Commit())
-	f.OK(sqlroutine.Drop(ctx, f.Store, f.DB))
+	f.OK(sqlroutine.Drop(ctx, f.Resolved(), f.DB))
 	return f.listing("call", slices.Sorted(slices.Values(executed()[before:]))) // the catalog has no order
 }
 

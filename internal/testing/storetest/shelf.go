@@ -203,7 +203,7 @@ func testShelvedAreNoRetries(f *Fixture) {
 
 // testShelfCostFlat triples the rows on a shelf. No call may read much more for that.
 func testShelfCostFlat(f *Fixture) {
-	ctx, c, meter := f.Context(), f.controller(), f.Store.(optional.Meter)
+	ctx, c, meter := f.Context(), f.controller(), f.Store.(optional.Builtin)
 	conn, err := f.DB.Conn(ctx)
 	f.OK(err)
 	defer conn.Close()

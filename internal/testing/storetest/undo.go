@@ -85,7 +85,7 @@ func testUndoBegunByOlderRelease(f *Fixture) {
 	f.OK(err)
 	q.Cursor = *at
 
-	source := selection.New(f.Engine.Dialect, f.Store, f.DB, f.Tables.Lanes)
+	source := selection.New(f.Resolved(), f.DB, f.Tables.Lanes)
 	set, err := source.ForReplay(ctx, q, 0)
 	f.OK(err)
 	defer set.Close()
@@ -174,7 +174,7 @@ func (f *Fixture) checkUndoGrants(as As) {
 // dueTime returns the due time of the one scheduled message, in Unix microseconds.
 func (f *Fixture) dueTime() int64 {
 	f.Helper()
-	rows, err := sqlrepair.New(f.Store, f.DB).Parked(f.Context(), dialect.Filter{States: []string{dialect.Scheduled}}, 0, 2)
+	rows, err := sqlrepair.New(f.Resolved().SQL(), f.DB).Parked(f.Context(), dialect.Filter{States: []string{dialect.Scheduled}}, 0, 2)
 	f.OK(err)
 	f.Is("scheduled messages", len(rows), 1)
 	return rows[0].Due

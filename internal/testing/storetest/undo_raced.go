@@ -12,7 +12,7 @@ func testUndoRaced(f *Fixture) {
 	ctx := f.Context()
 	f.Insert(append(lettered("a1 a2"), delayed(time.Hour, Message("later", Key(0))))...)
 	f.discardEach("a1 a2 later")
-	tables := sqlrepair.New(f.Store, f.DB)
+	tables := sqlrepair.New(f.Resolved().SQL(), f.DB)
 	now, err := tables.Now(ctx)
 	f.OK(err)
 	all := dialect.Cursor{Until: now + time.Hour.Microseconds()}

@@ -13,7 +13,7 @@ func testWrongHashReport(f *Fixture) {
 	const id = "01890a5d-ac96-774b-bcce-b302099a8051"
 	ctx := f.Context()
 	isLast := func(topic string) {
-		last, _, ok := control.LastWrongHash(ctx, f.Store, f.DB)
+		last, _, ok := control.LastWrongHash(ctx, f.Resolved(), f.DB)
 		f.Is("the last report", []any{last, ok}, []any{control.WrongHash{ID: id, Topic: topic}, true})
 	}
 	old, roster := "(no relay) wrong key_hash in "+id+" of é of x", f.Store.(dialect.Roster)

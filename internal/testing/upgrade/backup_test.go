@@ -24,6 +24,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/move"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
@@ -222,7 +223,7 @@ func (s *site) fill() {
 	s.must(operator.Purge(ctx, 24*time.Hour, 1))
 	roster, _ := dialect.As[dialect.Roster](s.Store())
 	s.ok(roster.Announce(ctx, s.DB(), "relay", time.Hour))
-	reporter, _ := dialect.As[optional.Reporter](s.Store())
+	reporter, _ := dialect.As[optional.Builtin](s.Store())
 	if found, err := s.Inspect(ctx); err != nil || found.Version >= sqlstore.Controlled { // older schemas lack these tables
 		s.ok(errors.Join(err, reporter.Report(ctx, s.DB(), "receiver", awkward, time.Hour)))
 		s.ok(operator.Pause(ctx, outbox.Scope{Topic: "paused"}, 0))
@@ -263,7 +264,7 @@ func (s *site) works(ready int) {
 // hasRoutines checks whether a restore has brought the routines, so that Migrate has none to replace.
 func (s *site) hasRoutines(want bool) {
 	s.t.Helper()
-	e, ok := sqlroutine.Of(s.Store())
+	e, ok := sqlroutine.Of(storetest.Resolve(s.Store()))
 	if !ok {
 		return
 	}
@@ -276,7 +277,7 @@ func (s *site) hasRoutines(want bool) {
 		s.t.Fatalf("the copy has routines: %t, want %t", got, want)
 	}
 	if want {
-		if created, warning := sqlroutine.Install(s.t.Context(), s.Store(), s.DB()); len(created.All()) > 0 || warning != "" {
+		if created, warning := sqlroutine.Install(s.t.Context(), storetest.Resolve(s.Store()), s.DB()); len(created.All()) > 0 || warning != "" {
 			s.t.Errorf("Install created %q with the warning %q, want nothing to do", created, warning)
 		}
 	}

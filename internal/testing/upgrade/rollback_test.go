@@ -25,6 +25,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/releases"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -154,7 +155,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 	released.run(t, "", "requeue", "--state", "dead")
 	released.run(t, "", "requeue", "--state", "scheduled")
 	// The released program's migrations have left the routines alone, and its relay publishes their messages.
-	if routines, ok := sqlroutine.Of(current.Store()); ok {
+	if routines, ok := sqlroutine.Of(storetest.Resolve(current.Store())); ok {
 		for n := range 3 {
 			l.current.enqueued.Add(1)
 			must(t, current.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {

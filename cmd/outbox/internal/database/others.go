@@ -11,8 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/engine"
 	shellword "github.com/outbox-suite/outbox/internal/shell"
 )
 
@@ -84,13 +83,9 @@ func listed(prefixes []string) string {
 
 // prefixes returns the sorted prefixes of the schema's outboxes, or nil if it cannot tell.
 func (o *Opened) prefixes(ctx context.Context) (found []string) {
-	catalog, ok := dialect.As[optional.Catalog](o.Store())
-	if !ok {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
 	defer cancel()
-	tables, err := catalog.Neighbors(ctx, o.DB())
+	tables, err := engine.Of(o).Neighbors(ctx, o.DB())
 	if err != nil {
 		return nil
 	}

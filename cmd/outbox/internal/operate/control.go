@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -135,7 +136,7 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 		now.Obedience, err = awaitRelays(ctx, p, o, at, c.maxWait, byDestination)
 		if err == nil {
 			line := "all running relays obey"
-			if !control.HasRelay(ctx, o.Store(), o.DB()) {
+			if !control.HasRelay(ctx, engine.Of(o), o.DB()) {
 				line = "no relay is running; one of this release obeys from its start"
 			}
 			lines = append(lines, line)

@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/readiness"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
@@ -160,7 +160,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 		return scope.Reply{}, err
 	}
 	problems := o.Problems(o.Found)
-	findings := append(append([]string{}, problems...), sqlroutine.Inspect(ctx, o.Store(), o.DB()).Problems...)
+	findings := append(append([]string{}, problems...), sqlroutine.Inspect(ctx, engine.Of(o), o.DB()).Problems...)
 	consumer, unread := statusreport.ReadConsumer(ctx, o.Outbox)
 	controls, err := statusreport.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
 	s.Stats, s.waits = controls.Unexplained(s.Stats, s.waits)
@@ -245,7 +245,6 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 
 // lateness describes messages that have waited longer than maxAge, or returns "".
 func lateness(ctx context.Context, o *outbox.Outbox, s counted, maxAge time.Duration, c statusreport.Consumer) (string, error) {
-	viewer, sees := dialect.As[dialect.Viewer](o.Store())
 	late := fmt.Sprintf("a message has waited longer than %v; the oldest waits %s", maxAge, waitsText(s.waits, maxAge))
 	switch oldest := s.waits.Oldest(); {
 	case oldest.Age > maxAge && oldest.State == outbox.Retry && s.OldestReady <= maxAge: // relays try it, and it fails
@@ -254,14 +253,14 @@ func lateness(ctx context.Context, o *outbox.Outbox, s counted, maxAge time.Dura
 		cause, err := "is a relay running, and does it reach the broker?", error(nil)
 		if c.Exists() {
 			cause = statusreport.LateConsumer
-		} else if sees {
-			cause, err = movement(ctx, o, viewer)
+		} else if engine.Of(o).Has.Viewer {
+			cause, err = movement(ctx, o)
 		}
 		return late + "; " + cause, err
-	case s.Ready == 0 || !sees:
+	case s.Ready == 0:
 		return "", nil
 	}
-	idle, err := idleLanes(ctx, o, viewer, maxAge)
+	idle, err := idleLanes(ctx, o, maxAge)
 	if err != nil {
 		return "", err
 	}
@@ -273,12 +272,12 @@ func lateness(ctx context.Context, o *outbox.Outbox, s counted, maxAge time.Dura
 }
 
 // movement reports whether a backlog is draining, and advises what to do.
-func movement(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer) (string, error) {
-	idle, err := idleLanes(ctx, o, viewer, statusreport.TooOld)
+func movement(ctx context.Context, o *outbox.Outbox) (string, error) {
+	idle, err := idleLanes(ctx, o, statusreport.TooOld)
 	if err != nil {
 		return "", err
 	}
-	done, err := viewer.ViewDone(ctx, o.DB(), 1)
+	done, err := engine.Of(o).ViewDone(ctx, o.DB(), 1)
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("done: %w", err)
@@ -297,8 +296,8 @@ func movement(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer) (str
 func within(ago, d time.Duration) bool { return ago > -time.Second && ago <= d }
 
 // idleLanes returns the lanes that no relay has claimed or settled within d.
-func idleLanes(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer, d time.Duration) (idle []int, err error) {
-	lanes, err := viewer.ViewLanes(ctx, o.DB())
+func idleLanes(ctx context.Context, o *outbox.Outbox, d time.Duration) (idle []int, err error) {
+	lanes, err := engine.Of(o).ViewLanes(ctx, o.DB())
 	if err != nil {
 		return nil, fmt.Errorf("lanes: %w", err)
 	}

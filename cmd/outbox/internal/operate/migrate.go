@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
@@ -94,7 +95,7 @@ func canPartition(e database.Engine, t database.Target) error {
 	if err != nil {
 		return err
 	}
-	if _, ok := dialect.As[dialect.Partitioner](store); !ok {
+	if !store.Has.Partitioner {
 		return errNoPartitions(e.Name)
 	}
 	return nil
@@ -106,7 +107,7 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 	if err != nil {
 		return scope.Reply{}, o.Failed("migrate", err)
 	}
-	installed, refusal := sqlroutine.Install(ctx, o.Store(), o.DB())
+	installed, refusal := sqlroutine.Install(ctx, engine.Of(o), o.DB())
 	routines := installed.All()
 	if renew {
 		if err := o.NewIdentity(ctx); err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/diagnose"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/move"
 )
@@ -160,12 +161,12 @@ func warnIfNotDurable(p *cli.Process, side string, in dialect.Inspection) {
 
 // tellAboutRoutines says so if producers in other languages will find no routines on the target.
 func tellAboutRoutines(ctx context.Context, p *cli.Process, from, to *outbox.Outbox) {
-	_, had := sqlroutine.Of(from.Store())
-	if _, has := sqlroutine.Of(to.Store()); had && !has {
+	_, had := sqlroutine.Of(engine.Of(from))
+	if _, has := sqlroutine.Of(engine.Of(to)); had && !has {
 		p.Tell("note: %s has no routines: producers that call them need the function in docs/producers.md\n", to.Dialect().Name())
 	}
 	// The move has tried this already, and went on if it failed.
-	_, warning := sqlroutine.Install(ctx, to.Store(), to.DB())
+	_, warning := sqlroutine.Install(ctx, engine.Of(to), to.DB())
 	if warning != "" {
 		p.Tell("warning: on the target, %s\n", cli.Printable(warning))
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // Positions is the command outbox positions.
@@ -46,7 +46,7 @@ func positions(ctx context.Context, o *database.Opened, topic string) (scope.Rep
 	reply := scope.Reply{JSON: map[string]any{"positions": list}, Weight: len(list)}
 	if len(list) == 0 {
 		reply.Text = "no positions: only consumers of Kafka, NATS and Redis have any\n"
-		if _, keeps := dialect.As[dialect.Keeper](o.Store()); !keeps {
+		if engine.Of(o).Keeper == nil {
 			reply.Text = "no positions: the engine lacks dialect.Keeper\n"
 		}
 		return reply, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // Purge is the command outbox purge.
@@ -84,7 +85,7 @@ func purge(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.
 		var err error
 		kept, err = o.KeepPartitions(ctx, olderThan)
 		switch {
-		case batchsize.OverLimit(ctx, box.Store(), err): // deleting rows works in smaller steps
+		case batchsize.OverLimit(ctx, engine.Of(box), err): // deleting rows works in smaller steps
 			p.Tell("the partitions of done are not up to date, so rows are deleted instead: %s\n", cli.Printable(err.Error()))
 		case err != nil && kept.Dropped > 0:
 			return scope.Reply{}, fmt.Errorf("%w (%d partitions dropped before)", err, kept.Dropped)
@@ -111,7 +112,7 @@ func purge(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.
 
 func wouldPurge(ctx context.Context, o *database.Opened, olderThan time.Duration, limit int) (scope.Reply, error) {
 	var n, most int
-	if err := new(batchsize.Size).Do(ctx, o.Store(), outbox.DefaultCount, func(size int) (err error) {
+	if err := new(batchsize.Size).Do(ctx, engine.Of(o), outbox.DefaultCount, func(size int) (err error) {
 		most = size
 		n, err = o.Store().Purgeable(ctx, o.DB(), olderThan, most)
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
@@ -84,7 +85,7 @@ const atlasWarning = "`atlas migrate diff` will plan to drop these tables, becau
 	"If you use it, keep them out of your migrations: see docs/embedding.md#tools-that-compare-schemas"
 
 // chosenStore returns the engine and the store that the flags and the environment describe.
-func chosenStore(p *cli.Process, t database.Target, name string) (e database.Engine, store dialect.Store, err error) {
+func chosenStore(p *cli.Process, t database.Target, name string) (e database.Engine, store *engine.Engine, err error) {
 	if err := t.FromEnv(p.Getenv); err != nil {
 		return e, nil, err
 	}
@@ -102,19 +103,18 @@ func chosenStore(p *cli.Process, t database.Target, name string) (e database.Eng
 	return e, store, err
 }
 
-func printSteps(p *cli.Process, e database.Engine, store dialect.Store, tool string, from int, partition, asJSON bool) error {
-	steps := store.Steps()
+func printSteps(p *cli.Process, e database.Engine, store *engine.Engine, tool string, from int, partition, asJSON bool) error {
+	steps := store.Store.Steps()
 	newest := steps[len(steps)-1].Version
 	if from < 0 || from > newest {
 		return cli.Usagef("from is %d: give a version from 0 to %d", from, newest)
 	}
 	steps = slices.DeleteFunc(steps, func(s dialect.Step) bool { return s.Version <= from })
 	if partition {
-		partitioner, ok := dialect.As[dialect.Partitioner](store)
-		if !ok {
+		if !store.Has.Partitioner {
 			return errNoPartitions(e.Name)
 		}
-		steps = append(steps, dialect.Step{Version: newest, Name: "done in partitions", SQL: partitioner.PartitionSQL()})
+		steps = append(steps, dialect.Step{Version: newest, Name: "done in partitions", SQL: store.PartitionSQL()})
 	}
 	if asJSON {
 		type step struct {
@@ -152,18 +152,17 @@ func stepsScript(steps []dialect.Step, tool string) string {
 	return script.String()
 }
 
-func printGrants(p *cli.Process, e database.Engine, store dialect.Store, asJSON bool) error {
-	granter, ok := dialect.As[dialect.Granter](store)
-	if !ok && e.File == nil {
+func printGrants(p *cli.Process, e database.Engine, store *engine.Engine, asJSON bool) error {
+	if store.Granter == nil && e.File == nil {
 		return cli.Usagef("%s has no script of grants", e.Name)
 	}
-	if !ok {
+	if store.Granter == nil {
 		return cli.Usagef("%s has no users to grant anything to: use file permissions instead", e.Name)
 	}
-	return printScript(p, granter.Grants(), asJSON)
+	return printScript(p, store.Granter.Grants(), asJSON)
 }
 
-func printRoutines(p *cli.Process, e database.Engine, store dialect.Store, tool string, asJSON bool) error {
+func printRoutines(p *cli.Process, e database.Engine, store *engine.Engine, tool string, asJSON bool) error {
 	routines, ok := sqlroutine.Of(store)
 	if !ok {
 		return cli.Usagef("%s has no routines: use the snippet in docs/producers.md", e.Name)
@@ -180,12 +179,12 @@ func printScript(p *cli.Process, script string, asJSON bool) error {
 }
 
 // bound returns a store for the tables without connecting to a database.
-func bound(e database.Engine, tables dialect.Tables) (dialect.Store, error) {
+func bound(e database.Engine, tables dialect.Tables) (*engine.Engine, error) {
 	tables.Prefix = cmp.Or(tables.Prefix, outbox.DefaultPrefix)
 	tables.Lanes = cmp.Or(tables.Lanes, e.Dialect().Capabilities().Lanes, dialect.DefaultLanes)
 	store, err := e.Dialect().Bind(tables)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", outbox.ErrInvalid, err)
 	}
-	return store, nil
+	return engine.New(e.Dialect(), store), nil
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
@@ -164,11 +164,7 @@ type laneOwner struct {
 // owners returns the holders of lanes, sorted by name.
 func owners(ctx context.Context, o *database.Opened) ([]laneOwner, error) {
 	list := []laneOwner{}
-	viewer, ok := dialect.As[dialect.Viewer](o.Store())
-	if !ok {
-		return list, nil
-	}
-	lanes, err := viewer.ViewLanes(ctx, o.DB())
+	lanes, err := engine.Of(o).ViewLanes(ctx, o.DB())
 	if err != nil {
 		return nil, fmt.Errorf("lanes: %w", err)
 	}
@@ -194,7 +190,7 @@ type counted struct {
 
 // count counts messages.
 func count(ctx context.Context, o *database.Opened) (counted, error) {
-	s, limit, err := new(batchsize.Size).Stats(ctx, o.Store(), o.DB(), outbox.DefaultCount)
+	s, limit, err := new(batchsize.Size).Stats(ctx, engine.Of(o), o.DB(), outbox.DefaultCount)
 	if err != nil {
 		return counted{}, explain(ctx, o, o.Failed("stats", err))
 	}

@@ -1,41 +1,28 @@
-// Package reports finds the place where an outbox keeps the reports of its receivers.
-//
-// The built-in engines have a table for them, which older releases read too. Any other
-// engine keeps them among its entries, and so needs no further table or method.
-package reports
+package engine
 
 import (
 	"context"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/optional"
 )
 
-// Of returns the store's reports, and reports whether it can keep any.
-func Of(store dialect.Store) (optional.Reporter, bool) {
-	if reporter, ok := dialect.As[optional.Reporter](store); ok {
-		return reporter, true
-	}
-	table, ok := dialect.As[control.Table](store)
-	return inEntries{table}, ok
-}
-
-// Rows names the rows that hold the reports, for an operator.
-func Rows(store dialect.Store, prefix string) string {
-	if _, ok := dialect.As[optional.Reporter](store); ok {
+// ReportRows names the rows that hold the reports, for an operator.
+func (e *Engine) ReportRows(prefix string) string {
+	if e.Has.Builtin {
 		return "all rows of the table " + prefix + "_receiver"
 	}
-	return "the rows of the table " + prefix + "_control whose kind is '" + kind + "'"
+	return "the rows of the table " + prefix + "_control whose kind is '" + reportKind + "'"
 }
 
-// kind is the kind of the entries that hold reports. An entry's name is the owner, and its number the time in Unix microseconds.
-const kind = "report"
+// reportKind is the kind of the entries that hold reports. An entry's name is the owner, and its number the time in Unix microseconds.
+const reportKind = "report"
 
-type inEntries struct{ table control.Table }
+// inEntries keeps the reports of an outside engine among its entries, so that it needs no further table or method.
+type inEntries struct{ table Table }
 
-// Report implements [optional.Reporter].
+// Report implements [optional.Builtin].
 func (r inEntries) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	for {
 		entries, now, err := r.read(ctx, db)
@@ -43,7 +30,7 @@ func (r inEntries) Report(ctx context.Context, db dialect.DB, owner, text string
 			return err
 		}
 		old := numberOf(entries, owner)
-		report := dialect.Entry{Kind: kind, Name: owner, Number: now.UnixMicro(), Value: text}
+		report := dialect.Entry{Kind: reportKind, Name: owner, Number: now.UnixMicro(), Value: text}
 		if report.Number == old { // a swap must change the number
 			report.Number++
 		}
@@ -82,7 +69,7 @@ func (r inEntries) deleteBefore(ctx context.Context, db dialect.DB, entries []di
 	return nil
 }
 
-// Reports implements [optional.Reporter].
+// Reports implements [optional.Builtin].
 func (r inEntries) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {
 	entries, now, err := r.read(ctx, db)
 	if err != nil {
@@ -98,7 +85,7 @@ func (r inEntries) Reports(ctx context.Context, db dialect.DB) ([]optional.Repor
 
 // read returns the reports' entries and the database's time.
 func (r inEntries) read(ctx context.Context, db dialect.DB) ([]dialect.Entry, time.Time, error) {
-	entries, err := r.table.Entries(ctx, db, kind)
+	entries, err := r.table.Entries(ctx, db, reportKind)
 	if err != nil {
 		return nil, time.Time{}, err
 	}

@@ -20,8 +20,8 @@ const Erased = "erased"
 // ErasedHex is [Erased] in hexadecimal.
 const ErasedHex = "657261736564"
 
-// An engine writes statements for a store.
-type engine struct{ optional.SQL }
+// An syntax writes statements for a store.
+type syntax struct{ optional.SQL }
 
 // A statement is SQL with its arguments.
 type statement struct {
@@ -30,7 +30,7 @@ type statement struct {
 }
 
 // and returns s with a further condition.
-func (e *engine) and(s statement, column, operator string, value int64) statement {
+func (e *syntax) and(s statement, column, operator string, value int64) statement {
 	s.args = append(slices.Clip(s.args), value)
 	mark := e.Placeholder(len(s.args))
 	if column == doneAt {
@@ -47,7 +47,7 @@ var where = statement{text: " WHERE 1 = 1"}
 const doneAt = "done_at"
 
 // number converts a value of the column to a number.
-func (e *engine) number(column, value string) string {
+func (e *syntax) number(column, value string) string {
 	if column == doneAt {
 		return e.Micros(value)
 	}
@@ -55,6 +55,6 @@ func (e *engine) number(column, value string) string {
 }
 
 // selection returns a SELECT statement without the word SELECT.
-func (e *engine) selection(table dialect.Table, what string, where statement) string {
+func (e *syntax) selection(table dialect.Table, what string, where statement) string {
 	return e.Before[table] + what + " FROM {" + string(table) + "} " + e.As + "t" + e.After[table] + where.text
 }

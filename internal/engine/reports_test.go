@@ -1,4 +1,4 @@
-package reports_test
+package engine_test
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/reports"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/outboxtest"
 )
 
@@ -33,14 +33,11 @@ func TestReportsInEntries(t *testing.T) {
 	box := outboxtest.New(t, outbox.Config{})
 	store := &controller{Store: box.Store(), now: time.Unix(1e9, 0)}
 	store.Controller, _ = dialect.As[dialect.Controller](box.Store())
-	reporter, ok := reports.Of(store)
-	if !ok {
-		t.Fatal("a Controller keeps no reports")
-	}
-	if got, want := reports.Rows(store, "x"), "the rows of the table x_control whose kind is 'report'"; got != want {
+	reporter := engine.New(box.Dialect(), store)
+	if got, want := reporter.ReportRows("x"), "the rows of the table x_control whose kind is 'report'"; got != want {
 		t.Errorf("Rows = %q, want %q", got, want)
 	}
-	if got, want := reports.Rows(box.Store(), "x"), "all rows of the table x_receiver"; got != want {
+	if got, want := engine.Of(box).ReportRows("x"), "all rows of the table x_receiver"; got != want {
 		t.Errorf("Rows = %q, want %q", got, want)
 	}
 	report := func(after time.Duration, owner, text, want string) {

@@ -1,0 +1,128 @@
+package engine_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/mysql"
+	"github.com/outbox-suite/outbox/oracle"
+	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/postgres"
+	"github.com/outbox-suite/outbox/sqlite"
+	"github.com/outbox-suite/outbox/sqlserver"
+)
+
+// bare is a store without optional interfaces.
+type bare struct{ dialect.Store }
+
+// wrapper is a store that notes what it records.
+type wrapper struct {
+	dialect.Store
+	ids []string
+}
+
+func (w *wrapper) Unwrap() dialect.Store { return w.Store }
+
+func (w *wrapper) Record(ctx context.Context, tx dialect.Tx, consumer, id string) (bool, error) {
+	w.ids = append(w.ids, id)
+	return w.Store.Record(ctx, tx, consumer, id)
+}
+
+// A new field fails here if New does not resolve it.
+func TestNewFindsEveryInterfaceBehindAWrapper(t *testing.T) {
+	for _, d := range []dialect.Dialect{postgres.New(), mysql.New(), sqlserver.New(), oracle.New(), sqlite.New()} {
+		store, err := d.Bind(dialect.Tables{Prefix: "outbox", Lanes: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		e := engine.New(d, &wrapper{Store: store})
+		if !e.Has.Builtin {
+			t.Errorf("%s is not built in", d.Name())
+		}
+		for field, value := range reflect.ValueOf(*e).Fields() {
+			if field.Type.Kind() != reflect.Interface || field.Name == "Store" {
+				continue
+			}
+			want := reflect.TypeOf(store).Implements(field.Type) && field.Name != "Rounder"
+			if got := value.Interface() == any(store); got != want {
+				t.Errorf("%s: %s is the store's own: %v, want %v", d.Name(), field.Name, got, want)
+			}
+			if has := reflect.ValueOf(e.Has).FieldByName(field.Name); has.IsValid() && has.Bool() != want {
+				t.Errorf("%s: Has.%s is %v", d.Name(), field.Name, has)
+			}
+		}
+	}
+}
+
+func TestEveryDefaultWorksOrSaysThatItCannot(t *testing.T) {
+	box := outboxtest.New(t, outbox.Config{})
+	e := engine.New(box.Dialect(), bare{box.Store()})
+	if e.Has != (engine.Features{}) {
+		t.Errorf("a bare store has %+v", e.Has)
+	}
+	for field, value := range reflect.ValueOf(*e).Fields() {
+		if !field.Anonymous {
+			continue
+		}
+		for method, f := range value.Methods() {
+			err := call(t.Context(), box.DB(), f)
+			if err != nil && (!e.Absent(err) || !errors.Is(err, errors.ErrUnsupported)) {
+				t.Errorf("%s.%s: %v", field.Name, method.Name, err)
+			}
+		}
+	}
+}
+
+// call calls f with ctx, db and zero values, and returns its error.
+func call(ctx context.Context, db *sql.DB, f reflect.Value) error {
+	var args []reflect.Value
+	for in := range f.Type().Ins() {
+		switch in {
+		case reflect.TypeFor[context.Context]():
+			args = append(args, reflect.ValueOf(ctx))
+		case reflect.TypeFor[dialect.DB]():
+			args = append(args, reflect.ValueOf(db))
+		default:
+			args = append(args, reflect.Zero(in))
+		}
+	}
+	results := f.Call(args)
+	err, _ := results[len(results)-1].Interface().(error)
+	return err
+}
+
+func TestAnOldSchemaIsAbsentAndAFailureIsNot(t *testing.T) {
+	box := outboxtest.New(t, outbox.Config{})
+	e := engine.Of(box)
+	if _, err := box.DB().ExecContext(t.Context(), "DROP TABLE outbox_control"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := e.Table.Entries(t.Context(), box.DB(), dialect.RuleKind); !e.Absent(err) {
+		t.Errorf("a missing table is not absent: %v", err)
+	}
+	for _, err := range []error{nil, sql.ErrConnDone, errors.ErrUnsupported} {
+		if e.Absent(err) {
+			t.Errorf("%v counts as absent", err)
+		}
+	}
+}
+
+func TestAWrapperSeesEveryRecord(t *testing.T) {
+	box := outboxtest.New(t, outbox.Config{})
+	w := &wrapper{Store: box.Store()}
+	ids := []string{"a", "b"}
+	err := box.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := engine.New(box.Dialect(), w).RecordAll(ctx, tx, "me", ids)
+		return err
+	})
+	if err != nil || !slices.Equal(w.ids, ids) {
+		t.Errorf("the wrapper saw %q (%v), want %q", w.ids, err, ids)
+	}
+}
