@@ -7,6 +7,13 @@
 // entries lead to one outbox, only one serves it. See docs/shop.md and docs/shop-reference.md.
 package shop
 
+// Where to change what:
+//
+//   - expand.go decides which entry gets a tenant, and claim.go which member serves an outbox with several DSNs.
+//   - server.go serves the outboxes of one pool, and gate.go shares its connections among them.
+//   - member.go serves one outbox. sweep.go finds those that have work.
+//   - reach.go deals with a lost node, and readonly.go with a server that only reads.
+
 import (
 	"cmp"
 	"context"
