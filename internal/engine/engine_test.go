@@ -11,12 +11,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/mysql"
-	"github.com/outbox-suite/outbox/oracle"
 	"github.com/outbox-suite/outbox/outboxtest"
-	"github.com/outbox-suite/outbox/postgres"
-	"github.com/outbox-suite/outbox/sqlite"
-	"github.com/outbox-suite/outbox/sqlserver"
 )
 
 // bare is a store without optional interfaces.
@@ -33,32 +28,6 @@ func (w *wrapper) Unwrap() dialect.Store { return w.Store }
 func (w *wrapper) Record(ctx context.Context, tx dialect.Tx, consumer, id string) (bool, error) {
 	w.ids = append(w.ids, id)
 	return w.Store.Record(ctx, tx, consumer, id)
-}
-
-// A new field fails here if New does not resolve it.
-func TestNewFindsEveryInterfaceBehindAWrapper(t *testing.T) {
-	for _, d := range []dialect.Dialect{postgres.New(), mysql.New(), sqlserver.New(), oracle.New(), sqlite.New()} {
-		store, err := d.Bind(dialect.Tables{Prefix: "outbox", Lanes: 1})
-		if err != nil {
-			t.Fatal(err)
-		}
-		e := engine.New(d, &wrapper{Store: store})
-		if !e.Has.Builtin {
-			t.Errorf("%s is not built in", d.Name())
-		}
-		for field, value := range reflect.ValueOf(*e).Fields() {
-			if field.Type.Kind() != reflect.Interface || field.Name == "Store" {
-				continue
-			}
-			want := reflect.TypeOf(store).Implements(field.Type) && field.Name != "Rounder"
-			if got := value.Interface() == any(store); got != want {
-				t.Errorf("%s: %s is the store's own: %v, want %v", d.Name(), field.Name, got, want)
-			}
-			if has := reflect.ValueOf(e.Has).FieldByName(field.Name); has.IsValid() && has.Bool() != want {
-				t.Errorf("%s: Has.%s is %v", d.Name(), field.Name, has)
-			}
-		}
-	}
 }
 
 func TestEveryDefaultWorksOrSaysThatItCannot(t *testing.T) {

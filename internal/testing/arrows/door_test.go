@@ -3,9 +3,18 @@ package arrows
 import (
 	"io/fs"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/mysql"
+	"github.com/outbox-suite/outbox/oracle"
+	"github.com/outbox-suite/outbox/postgres"
+	"github.com/outbox-suite/outbox/sqlite"
+	"github.com/outbox-suite/outbox/sqlserver"
 )
 
 // Only package engine looks up a store's optional interfaces. The suites do too, since they test and wrap stores.
@@ -30,5 +39,35 @@ func TestOneDoorToTheEngine(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+type wrapper struct{ dialect.Store }
+
+func (w wrapper) Unwrap() dialect.Store { return w.Store }
+
+// A new field of the engine fails here if engine.New does not resolve it.
+func TestEngineFindsEveryInterfaceBehindAWrapper(t *testing.T) {
+	for _, d := range []dialect.Dialect{postgres.New(), mysql.New(), sqlserver.New(), oracle.New(), sqlite.New()} {
+		store, err := d.Bind(dialect.Tables{Prefix: "outbox", Lanes: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		e := engine.New(d, wrapper{store})
+		if !e.Has.Builtin {
+			t.Errorf("%s is not built in", d.Name())
+		}
+		for field, value := range reflect.ValueOf(*e).Fields() {
+			if field.Type.Kind() != reflect.Interface || field.Name == "Store" {
+				continue
+			}
+			want := reflect.TypeOf(store).Implements(field.Type) && field.Name != "Rounder"
+			if got := value.Interface() == any(store); got != want {
+				t.Errorf("%s: %s is the store's own: %v, want %v", d.Name(), field.Name, got, want)
+			}
+			if has := reflect.ValueOf(e.Has).FieldByName(field.Name); has.IsValid() && has.Bool() != want {
+				t.Errorf("%s: Has.%s is %v", d.Name(), field.Name, has)
+			}
+		}
 	}
 }
