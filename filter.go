@@ -102,6 +102,9 @@ func (f Filter) forReplay() (selection.Filter, error) {
 
 // withoutStates converts all fields of f except States. It refuses a field that it does not know, because
 // ignoring one would select too many messages.
+//
+// A new field also belongs in String, and in Conditions, accepts and checksum of package selection. A test checks those.
+// Then give it a flag in the command, and a field on the page.
 func (f Filter) withoutStates() (d selection.Filter, _ error) {
 	rest := f
 	rest.States = nil

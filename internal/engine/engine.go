@@ -1,8 +1,10 @@
-// Package engine is the one door to a database engine. [New] looks up all optional interfaces of a store, once, and puts
+// Package engine is the one door to an engine's store. [New] looks up all its optional interfaces, once, and puts
 // a default in the place of each that is missing. Other packages call the methods of the result.
 //
 // defaults.go holds the defaults. One that cannot do the job returns [ErrLacks]. An engine without a feature is much like
 // a schema without its table, so [Engine.Absent] recognizes both.
+//
+// To add an interface, declare it in package optional, give [Engine] a field, resolve it in New, and list it in docs/writing-an-engine.md.
 package engine
 
 import (

@@ -16,6 +16,7 @@ const DueMark = "[outbox due] "
 const recoveredMark = "[outbox recovered] "
 
 // Stored holds the columns that say what a message's row is. A reader fills in those that it has.
+// A loss shows only with Type, and needs Headers too once its notice has left the state scheduled.
 type Stored struct {
 	State, Reason, Type string
 	Headers             map[string]string

@@ -19,4 +19,8 @@
 // The packages below this one do write SQL, from an engine's description: sqlkey finds and
 // erases by key, sqlrepair lists messages and undoes a discard, sqlmove moves an outbox, and
 // sqlroutine installs the stored routines.
+//
+// A new column of a message needs such a step, a field in package dialect, and a place in [RowColumns], in sqlmove/columns.go
+// and in each engine's lists, such as postgres/columns.go. Search for ContentType and content_type to find its arguments,
+// and the routines. Package frozen shows how to do without a column.
 package sqlstore

@@ -10,12 +10,12 @@ import (
 	"testing"
 )
 
-const sqlite = "modernc.org/sqlite"
+const sqliteDriver = "modernc.org/sqlite"
 
 var (
 	drivers = []string{
 		"github.com/jackc/pgx", "github.com/go-sql-driver/mysql", "github.com/microsoft/go-mssqldb", "github.com/sijms/go-ora",
-		"github.com/lib/pq", "github.com/uptrace/bun", sqlite,
+		"github.com/lib/pq", "github.com/uptrace/bun", sqliteDriver,
 	}
 	// Containers, a browser and embedded brokers.
 	heavy = []string{
@@ -44,7 +44,7 @@ func TestImportedPackagesHaveLightTests(t *testing.T) {
 		own := modules(byPath[name], byPath)
 		hasDriver := slices.ContainsFunc(own, func(m string) bool { return within(m, drivers) })
 		for _, m := range modules(byPath[name+".test"], byPath) {
-			if within(m, slices.Concat(heavy, drivers)) && !slices.Contains(own, m) && (m != sqlite || hasDriver) {
+			if within(m, slices.Concat(heavy, drivers)) && !slices.Contains(own, m) && (m != sqliteDriver || hasDriver) {
 				t.Errorf("the tests of %s link %s: move them to an integration folder or to the module test", name, m)
 			}
 		}

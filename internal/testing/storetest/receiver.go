@@ -71,7 +71,7 @@ func testReports(f *Fixture) {
 }
 
 // recordAll records the ids, and returns those that were new. Unlike Engine.RecordAll, it gives
-// even a single id to a Recorder, which may get one as the last part of a long list.
+// even a single id to a built-in store, which may get one as the last part of a long list.
 func (f *Fixture) recordAll(tx dialect.Tx, consumer string, ids ...string) (fresh []string, err error) {
 	var isNew []bool
 	if recorder, ok := f.Store.(optional.Builtin); ok {
