@@ -6,6 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/outboxtest"
 )
@@ -13,7 +14,11 @@ import (
 func TestPositionsNeedNoController(t *testing.T) {
 	withoutRules := func() (*side, dialect.Keeper) {
 		box := outboxtest.New(t, outbox.Config{})
-		return &side{box: box, cfg: Config{Wait: time.Minute}}, box.Store().(dialect.Keeper)
+		e := engine.New(box.Dialect(), struct {
+			dialect.Store
+			dialect.Keeper
+		}{box.Store(), engine.Of(box).Keeper})
+		return &side{box: box, engine: e, cfg: Config{Wait: time.Minute}}, e.Keeper
 	}
 	from, source := withoutRules()
 	to, target := withoutRules()

@@ -272,7 +272,6 @@ func TestRelayThatDoesNotObey(t *testing.T) {
 	s.Says(cli.ExitOK, "status", "PAUSED the whole outbox", `WARNING relay "old" will not obey`)
 	s.Says(cli.ExitOK, "health --json", `"unaware_relays": [ "old" ]`)
 
-	c, _ := dialect.As[dialect.Controller](o.Store())
 	if err := control.Confirm(t.Context(), engine.Of(o), o.DB(), "old", control.Follower{}); err != nil {
 		t.Fatal(err)
 	}

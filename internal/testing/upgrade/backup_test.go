@@ -19,12 +19,12 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	resolved "github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
-	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/move"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
@@ -264,7 +264,7 @@ func (s *site) works(ready int) {
 // hasRoutines checks whether a restore has brought the routines, so that Migrate has none to replace.
 func (s *site) hasRoutines(want bool) {
 	s.t.Helper()
-	e, ok := sqlroutine.Of(storetest.Resolve(s.Store()))
+	e, ok := sqlroutine.Of(resolved.Of(s))
 	if !ok {
 		return
 	}
@@ -277,7 +277,7 @@ func (s *site) hasRoutines(want bool) {
 		s.t.Fatalf("the copy has routines: %t, want %t", got, want)
 	}
 	if want {
-		if created, warning := sqlroutine.Install(s.t.Context(), storetest.Resolve(s.Store()), s.DB()); len(created.All()) > 0 || warning != "" {
+		if created, warning := sqlroutine.Install(s.t.Context(), resolved.Of(s), s.DB()); len(created.All()) > 0 || warning != "" {
 			s.t.Errorf("Install created %q with the warning %q, want nothing to do", created, warning)
 		}
 	}

@@ -20,12 +20,12 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	resolved "github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/releases"
-	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -155,7 +155,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 	released.run(t, "", "requeue", "--state", "dead")
 	released.run(t, "", "requeue", "--state", "scheduled")
 	// The released program's migrations have left the routines alone, and its relay publishes their messages.
-	if routines, ok := sqlroutine.Of(storetest.Resolve(current.Store())); ok {
+	if routines, ok := sqlroutine.Of(resolved.Of(current)); ok {
 		for n := range 3 {
 			l.current.enqueued.Add(1)
 			must(t, current.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	resolved "github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
-	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func call(key, payload string) optional.RoutineCall {
@@ -25,7 +25,7 @@ func callRoutines(t *testing.T, o *outbox.Outbox) {
 	if o.Dialect().Name() == "sqlite" {
 		return
 	}
-	routines, _ := sqlroutine.Of(storetest.Resolve(o.Store()))
+	routines, _ := sqlroutine.Of(resolved.Of(o))
 	const key, payload = "ß😀 ", `{"path":"C:\\new"}`
 	for _, asBytes := range []bool{false, true} {
 		c := call(key, payload)
