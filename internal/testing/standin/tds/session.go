@@ -40,10 +40,10 @@ type session struct {
 }
 
 func (s *session) close(ctx context.Context) {
+	s.server.writes.end(s)
 	if s.pg != nil {
 		_ = s.pg.Close(ctx)
 	}
-	s.server.writes.end(s)
 }
 
 func (s *session) inTx() bool { return s.pg != nil && s.pg.TxStatus() != 'I' }
@@ -132,6 +132,9 @@ func (s *session) login(ctx context.Context, r *request) (err error) {
 
 // control runs SQL that an attention (a client's cancel request) must not interrupt.
 func (s *session) control(ctx context.Context, sql string) error {
+	if sql == "ROLLBACK" {
+		s.server.writes.end(s) // a rollback restores rows before it frees their locks
+	}
 	err := s.pg.Exec(context.WithoutCancel(ctx), sql).Close()
 	if !s.inTx() {
 		s.nested = false
