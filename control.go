@@ -186,7 +186,7 @@ func (o *Outbox) Controls(ctx context.Context) ([]Control, error) {
 func (o *Outbox) rules(ctx context.Context) (state control.State, now time.Time, err error) {
 	state, err = control.Read(ctx, o.engine.Controller, o.db)
 	if len(state.Rules) > 0 && err == nil {
-		now, err = o.engine.Controller.Clock(ctx, o.db)
+		now, err = o.engine.Clock(ctx, o.db)
 	}
 	if err != nil {
 		return control.State{}, now, o.engine.UnlessAbsent(err)

@@ -49,7 +49,7 @@ func (r *Relay) syncClock(ctx context.Context) error {
 	}
 	for try := 1; ; try++ {
 		asked := time.Now()
-		now, err := r.engine.Controller.Clock(ctx, r.db)
+		now, err := r.engine.Clock(ctx, r.db)
 		if err != nil {
 			return err
 		}

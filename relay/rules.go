@@ -44,7 +44,7 @@ func (r *Relay) readRules(ctx context.Context, read *rulesRead) error {
 		return r.admitUnstamped(ctx)
 	}
 	var stamp int64
-	stamp, read.readable = r.engine.Controller.Stamp()
+	stamp, read.readable = r.engine.Stamp()
 	if !read.readable {
 		return nil
 	}

@@ -192,7 +192,7 @@ func (d *driver) unshelve(h *hold, shelf, n int) {
 	d.query(h.publishing, "unshelve", func(ctx context.Context) error {
 		// Do tries again with a lower limit if the server refuses so many rows.
 		return r.surfaces.Do(ctx, r.engine, n, func(limit int) (err error) {
-			moved, leased, err = r.engine.Controller.Unshelve(ctx, r.db, h.lease, shelf, limit)
+			moved, leased, err = r.engine.Unshelve(ctx, r.db, h.lease, shelf, limit)
 			more = moved == limit
 			return err
 		})
