@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/readiness"
 )
 
 // minRetention is how long every inbox keeps a record, with a day to spare.
@@ -74,19 +75,18 @@ func (r *Receiver) oneReady(ctx context.Context) ([]uuid.UUID, error) {
 // firstReady returns the id of a lane's first ready message, if there is any. It prefers an operator's
 // read to a relay's, which loads the payload and may wait for the lane.
 func (r *Receiver) firstReady(ctx context.Context, lane int) ([]uuid.UUID, error) {
-	store, db := r.outbox.Store(), r.outbox.DB()
 	if r.engine.Has.ReadyDiscarder {
-		found, err := r.engine.FindReady(ctx, db, dialect.Filter{All: true}, lane, 0, 1)
+		found, err := r.engine.FindReady(ctx, r.outbox.DB(), dialect.Filter{All: true}, lane, 0, 1)
 		if len(found) == 0 {
 			return nil, err
 		}
 		return []uuid.UUID{found[0].ID}, err
 	}
-	rows, err := store.Ready(ctx, db, lane, 0, dialect.Limit{Rows: 1})
-	if len(rows) == 0 {
+	head, err := readiness.Head(ctx, r.outbox, lane)
+	if head == nil {
 		return nil, err
 	}
-	return []uuid.UUID{rows[0].ID}, err
+	return []uuid.UUID{head.ID}, nil
 }
 
 // reportMixed reports a loss if a producer has come after the consumer. It looks at some messages that were settled lately.

@@ -199,7 +199,7 @@ func (d *driver) makeRoom(h *hold, share window.Load) bool {
 		return w.Load.Below(half) // the lane lacks calls, not keys, so dropping messages would not help
 	}
 	if !w.Load.Below(half) {
-		w.Trim(half, window.Retry, window.Suspect)
+		w.Trim(half)
 		h.prune()
 	}
 	if w.Load.Below(half) {

@@ -21,7 +21,7 @@ type breaker struct {
 	delays    int       // the trips since it closed, or since the broker was last unreachable
 	since     time.Time // when the outage began
 	probeAt   time.Time // when the last delay ends
-	swept     time.Time // retries that were due before this time pass
+	swept     time.Time // the time of the last sweep: the breaker holds only retries that came due since
 	recovered time.Time // when it last went from down to closed
 }
 

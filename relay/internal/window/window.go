@@ -283,8 +283,8 @@ func (w *Window) Settled() {
 }
 
 // Trim gives waiting items the outcome Left until the remaining load is below most. It starts at the end of the keys
-// with the most items, and drops heads last, only those of the given kinds. It never drops taken or marked items, nor the heads of a failed batch.
-func (w *Window) Trim(most Load, kinds ...Kind) {
+// with the most items, and drops heads last, only retries and suspects. It never drops taken or marked items, nor the heads of a failed batch.
+func (w *Window) Trim(most Load) {
 	var spare []*Item
 	for _, it := range w.items {
 		if it.Outcome != Waiting {
@@ -299,7 +299,7 @@ func (w *Window) Trim(most Load, kinds ...Kind) {
 		if it.taken || it.Marked() {
 			continue
 		}
-		if !it.head || it.Part == 0 && slices.Contains(kinds, it.Kind) {
+		if !it.head || it.Part == 0 && (it.Kind == Retry || it.Kind == Suspect) {
 			spare = append(spare, it)
 		}
 	}

@@ -64,20 +64,23 @@ func TestFinish(t *testing.T) {
 func TestTrim(t *testing.T) {
 	for _, c := range []struct {
 		below int
-		kinds []Kind
+		kind  Kind
 		want  string
 	}{
-		{8, nil, "!.^.^.."},
-		{6, nil, "!.^^."},
-		{1, nil, "!^^"},
-		{3, []Kind{Ready}, "!^"},
-		{1, []Kind{Ready}, "!"},
+		{8, Ready, "!.^.^.."},
+		{6, Ready, "!.^^."},
+		{1, Ready, "!^^"},
+		{3, Retry, "!^"},
+		{1, Suspect, "!"},
 	} {
 		w := filled("aabacba")
 		taken := first(w)
-		w.Trim(Load{c.below, 1}, c.kinds...)
+		for _, it := range w.items {
+			it.Kind = c.kind
+		}
+		w.Trim(Load{c.below, 1})
 		if w.Prune(); show(w) != c.want || w.Load.Rows != len(c.want) {
-			t.Errorf("after Trim to below %d rows with kinds %v, the window is %s, want %s", c.below, c.kinds, show(w), c.want)
+			t.Errorf("after Trim to below %d rows of kind %v, the window is %s, want %s", c.below, c.kind, show(w), c.want)
 		}
 		if w.Finish(taken, Accepted); w.heads != strings.Count(show(w), "^") || w.Waiting != len(c.want)-1 {
 			t.Errorf("after Trim to below %d rows and Finish, the window is %s, want no trimmed message to become a head", c.below, show(w))
