@@ -77,7 +77,7 @@ func (p *Operator) Replay(ctx context.Context, f Filter, limit int) (int, error)
 
 // ReplayWith calls [Outbox.ReplayWith] and records the action, unless it is a dry run.
 func (p *Operator) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions) (int, error) {
-	if _, err := p.o.replayOf(f, opts); err != nil {
+	if _, err := p.o.replayOf(ActionReplay, f, opts); err != nil {
 		return 0, err
 	}
 	if opts.DryRun {
@@ -239,6 +239,7 @@ const (
 	ActionRequeue    = "requeue"
 	ActionEdit       = "edit"
 	ActionDiscard    = "discard"
+	ActionUndo       = "undo"
 	ActionReplay     = "replay"
 	ActionPurge      = "purge"
 	ActionPurgeInbox = "purge inbox"

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/shell"
 )
@@ -19,7 +21,8 @@ import (
 // that still wait. In any replay, a message that was discarded while scheduled gets its due time back, and a discarded
 // message is recovered only once. An engine from another module just makes the messages ready.
 //
-// Pause the messages before an undo. Otherwise relays may send a key's newer messages first, and its older ones twice.
+// Replay also sends a message whose key has gone on, after the newer ones. [Outbox.SelectReplay] counts such keys, and
+// [Outbox.SelectUndo] leaves them out. Without a pause, relays may also send a key's older messages twice.
 func (o *Outbox) Replay(ctx context.Context, f Filter, limit int) (int, error) {
 	return o.ReplayWith(ctx, f, ReplayOptions{Limit: limit})
 }
@@ -73,7 +76,7 @@ func (e *ReplayError) Unwrap() error { return e.Err }
 // their new rows in the done table. So if relays keep no published messages, everything after the position is replayed
 // again.
 func (o *Outbox) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions) (int, error) {
-	q, err := o.replayRequest(ctx, f, opts)
+	q, err := o.replayRequest(ctx, ActionReplay, f, opts)
 	if err != nil {
 		return 0, err
 	}
@@ -81,31 +84,87 @@ func (o *Outbox) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions) (
 	if n > 0 && !opts.DryRun {
 		o.Wake() //nolint:contextcheck // the signal outlives the call
 	}
-	return n, o.wrapReplay(err)
+	return n, o.wrapReplay(ActionReplay, err)
 }
 
 // SelectReplay returns the messages that [Outbox.ReplayWith] would replay. It ignores opts.DryRun. Rate and Progress
 // take effect in [Operator.Apply].
 func (o *Outbox) SelectReplay(ctx context.Context, f Filter, opts ReplayOptions) (*Selection, error) {
-	q, err := o.replayRequest(ctx, f, opts)
+	q, err := o.replayRequest(ctx, ActionReplay, f, opts)
 	if err != nil {
 		return nil, err
 	}
 	q.Pauses = o.pauses(ctx)
 	plan, err := o.source().PlanReplay(ctx, q, opts.forRun())
 	if err != nil {
-		return nil, o.wrapReplay(err)
+		return nil, o.wrapReplay(ActionReplay, err)
 	}
-	s := &Selection{o: o, action: ActionReplay, flags: replayFlags(f, opts), counts: plan.Counts, set: plan.Set, unpaused: plan.Racing}
-	s.apply = func(ctx context.Context) (int, error) {
+	return o.doneSelection(ActionReplay, replayFlags(f, opts), plan, plan.Counts, plan.Order), nil
+}
+
+// UndoOptions configures an undo.
+type UndoOptions struct {
+	// Limit is the maximum number of messages. Zero means no limit.
+	Limit int
+	// Reorder includes the messages whose keys have gone on, or may have. They arrive after newer ones.
+	Reorder bool
+}
+
+// SelectUndo returns the discarded messages that can safely return. [Operator.Apply] puts each in its place in its
+// key, as [Outbox.Replay] does. The filter needs no States, and its Since and Until go by the time of the discard.
+//
+// It leaves out a message that has expired, or would have by now. It also leaves out one whose key has gone on: a newer
+// message of the key was published, or that cannot be ruled out. [Selection.Notes] says how many. Apply checks the keys
+// again, but only a pause keeps them from going on while it runs.
+//
+// The check reads all that was published since the oldest message's enqueue. For an engine from another module,
+// the error matches [errors.ErrUnsupported].
+func (o *Outbox) SelectUndo(ctx context.Context, f Filter, opts UndoOptions) (*Selection, error) {
+	if !o.engine.Has.Builtin {
+		return nil, o.wrap(ActionUndo, engine.ErrOutside)
+	}
+	if len(f.States) > 0 && !slices.Equal(f.States, []string{Discarded}) {
+		return nil, fmt.Errorf("%s: %w", ActionUndo, &InvalidError{Field: "state", Reason: "can only be discarded: replay other messages"})
+	}
+	flags := limited(f.String(), opts.Limit)
+	if opts.Reorder {
+		flags += " --reorder"
+	}
+	if !f.IsEmpty() {
+		f.States = []string{Discarded}
+	}
+	q, err := o.replayRequest(ctx, ActionUndo, f, ReplayOptions{Limit: opts.Limit})
+	if err != nil {
+		return nil, err
+	}
+	q.InOrder = !opts.Reorder
+	q.Pauses = o.pauses(ctx)
+	undo, err := o.source().PlanUndo(ctx, q, opts.Limit)
+	if err != nil {
+		return nil, o.wrap(ActionUndo, err)
+	}
+	return o.doneSelection(ActionUndo, flags, undo, undo.Counts, undo.Order), nil
+}
+
+// A donePlan is a replay or an undo whose messages are fixed.
+type donePlan interface {
+	Run(context.Context) (int, error)
+	Notes() selection.Notes
+	Close() error
+}
+
+// doneSelection returns the selection of a replay or an undo.
+func (o *Outbox) doneSelection(action, flags string, plan donePlan, counts selection.Counts, order selection.Order) *Selection {
+	s := &Selection{o: o, counts: counts, order: order, notes: plan.Notes(), close: plan.Close}
+	s.apply = audited(action, flags, func(ctx context.Context) (int, error) {
 		n, err := plan.Run(ctx)
-		s.displaced = plan.Displaced
+		s.notes = plan.Notes()
 		if n > 0 {
 			o.Wake() //nolint:contextcheck // the signal outlives the call
 		}
-		return n, o.wrapReplay(err)
-	}
-	return s, nil
+		return n, o.wrapReplay(action, err)
+	})
+	return s
 }
 
 // Replayable counts the messages that [Outbox.Replay] would replay, up to limit (0
@@ -115,11 +174,11 @@ func (o *Outbox) Replayable(ctx context.Context, f Filter, limit int) (int, erro
 }
 
 // wrapReplay is like wrap, but returns a [*ReplayError] if the replay can be resumed.
-func (o *Outbox) wrapReplay(err error) error {
+func (o *Outbox) wrapReplay(action string, err error) error {
 	if stopped, ok := errors.AsType[*selection.StoppedError](err); ok {
-		return &ReplayError{Replayed: stopped.Replayed, Resume: stopped.Resume, Err: o.wrap(ActionReplay, stopped.Err)}
+		return &ReplayError{Replayed: stopped.Replayed, Resume: stopped.Resume, Err: o.wrap(action, stopped.Err)}
 	}
-	return o.wrap(ActionReplay, err)
+	return o.wrap(action, err)
 }
 
 // pauses returns the paused scopes. After an error it returns none, which at worst causes a needless warning.
@@ -146,17 +205,17 @@ func replayFlags(f Filter, opts ReplayOptions) string {
 }
 
 // replayRequest validates a replay and fixes its times.
-func (o *Outbox) replayRequest(ctx context.Context, f Filter, opts ReplayOptions) (selection.Request, error) {
-	q, err := o.replayOf(f, opts)
+func (o *Outbox) replayRequest(ctx context.Context, action string, f Filter, opts ReplayOptions) (selection.Request, error) {
+	q, err := o.replayOf(action, f, opts)
 	if err != nil || opts.Resume != "" {
 		return q, err
 	}
 	err = o.source().Begin(ctx, &q)
-	return q, o.wrap(ActionReplay, err)
+	return q, o.wrap(action, err)
 }
 
 // replayOf validates a replay. The request has a cursor only if it resumes.
-func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (q selection.Request, err error) {
+func (o *Outbox) replayOf(action string, f Filter, opts ReplayOptions) (q selection.Request, err error) {
 	q = selection.Request{Tables: o.tables, NewIDs: opts.NewIDs}
 	invalid := func(field, reason string) error { return &InvalidError{Field: field, Reason: reason} }
 	switch {
@@ -176,7 +235,7 @@ func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (q selection.Request, er
 		}
 	}
 	if err != nil {
-		return q, fmt.Errorf("replay: %w", err)
+		return q, fmt.Errorf("%s: %w", action, err)
 	}
 	return q, nil
 }

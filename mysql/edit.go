@@ -11,12 +11,12 @@ import (
 
 // Edit implements [optional.Builtin].
 func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
-	f := s.filters().Parked(optional.DeadWithID(e.Old.ID))
+	f := s.filters().Parked(e.Filter())
 	change := s.change(f, s.sql.requeueLanes, s.sql.chooseRequeue)
 	return write(ctx, db, func(tx *sql.Tx) error {
 		return sqlstore.EditSteps{
 			LockLane: func() error { return s.lockLane(ctx, tx, e.Old.Lane) },
-			Dead: func() ([]dialect.Parked, error) {
+			Rows: func() ([]dialect.Parked, error) {
 				return sqlstore.Query(ctx, tx, sqlstore.ParkedColumns, s.sql.parked.With(f), f.Between([]any{0}, 2)...)
 			},
 			Replace: func() error {

@@ -15,12 +15,11 @@ func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error
 	if err != nil {
 		return err
 	}
-	dead := optional.DeadWithID(e.Old.ID)
-	f := s.filters().Parked(dead)
+	f := s.filters().Parked(e.Filter())
 	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		return true, sqlstore.EditSteps{
 			LockLane: func() error { return s.lockLane(ctx, tx, e.Old.Lane) },
-			Dead:     func() ([]dialect.Parked, error) { return s.parked(ctx, tx, dead, 0, 2) },
+			Rows:     func() ([]dialect.Parked, error) { return s.parked(ctx, tx, e.Filter(), 0, 2) },
 			Replace:  func() error { return run(ctx, tx, s.sql.edit, e.Headers, e.Payload, e.Old.Pos) },
 			Requeue:  func() (int, error) { return s.changeLane(ctx, tx, v.sql.requeue, f, e.Old.Lane, 1) },
 		}.Run(e)

@@ -103,6 +103,7 @@ func (d *driver) step() {
 	d.readPeers()
 	d.handOver()
 	d.writeNote()
+	d.reportNoRetention()
 	d.confirm()
 	d.poll()
 }

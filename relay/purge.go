@@ -6,6 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/control"
 )
 
 // purge purges once per period until ctx ends.
@@ -92,3 +93,23 @@ func (r *Relay) keepPartitions(ctx context.Context, retention time.Duration) (dr
 const partitionLength = 24 * time.Hour
 
 const purgeBatch = 1000
+
+// reportNoRetention tells operators that the done table lacks this relay's messages, so that no undo relies on it.
+// Delivery does not depend on the report, so its failures are not [Erred] events.
+func (d *driver) reportNoRetention() {
+	r := d.relay
+	if d.cfg.Retention != NoRetention || !r.controls.readable || len(d.holds) == 0 || d.now.Before(r.nextRetentionReport) {
+		return
+	}
+	r.nextRetentionReport = d.now.Add(control.NoRetentionEvery)
+	d.start(func() func() {
+		ctx, cancel := context.WithTimeout(d.work, d.cfg.Lease/3)
+		defer cancel()
+		err := r.connected(ctx, func(ctx context.Context) error { return control.ReportNoRetention(ctx, r.engine.Controller, r.db) })
+		return func() {
+			if err != nil && !r.isLasting(err) {
+				r.nextRetentionReport = d.now.Add(maxShortWait)
+			}
+		}
+	})
+}

@@ -76,6 +76,8 @@ type Relay struct {
 	notes        notes
 	brokerWatch  brokerWatch
 	depth        int // for [dialect.Limit.Depth]
+
+	nextRetentionReport time.Time
 }
 
 // New returns a relay. It checks cfg and does no I/O.

@@ -11,11 +11,10 @@ import (
 
 // Edit implements [optional.Builtin].
 func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
-	dead := optional.DeadWithID(e.Old.ID)
 	return s.write(ctx, db, func(tx *sql.Tx) error {
 		return sqlstore.EditSteps{
 			LockLane: func() error { return sqlstore.Exec(ctx, tx, s.sql.lockLane, e.Old.Lane) },
-			Dead:     func() ([]dialect.Parked, error) { return s.parked(ctx, tx, dead, 0, 2) },
+			Rows:     func() ([]dialect.Parked, error) { return s.parked(ctx, tx, e.Filter(), 0, 2) },
 			Replace:  func() error { return sqlstore.Exec(ctx, tx, s.sql.edit, e.Headers, e.Payload, e.Old.Pos) },
 			Requeue:  func() (int, error) { return s.requeue(ctx, tx, e.Old.Lane, list([]int64{e.Old.Pos})) },
 		}.Run(e)

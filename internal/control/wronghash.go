@@ -25,6 +25,12 @@ type WrongHash struct {
 
 // Report stores w in place of the last report. If two relays report at once, one of them wins.
 func (w WrongHash) Report(ctx context.Context, c dialect.Controller, db dialect.DB) error {
+	value, _ := json.Marshal(w) // it cannot fail
+	return warn(ctx, c, db, wrongHashName, string(value))
+}
+
+// warn stores a warning, with the database's time as its number.
+func warn(ctx context.Context, c dialect.Controller, db dialect.DB, name, value string) error {
 	entries, err := c.Entries(ctx, db, warningKind)
 	if err != nil {
 		return err
@@ -33,9 +39,8 @@ func (w WrongHash) Report(ctx context.Context, c dialect.Controller, db dialect.
 	if err != nil {
 		return err
 	}
-	old := number(entries, wrongHashName)
-	value, _ := json.Marshal(w) // it cannot fail
-	_, err = c.Swap(ctx, db, old, dialect.Entry{Kind: warningKind, Name: wrongHashName, Value: string(value), Number: max(now.UnixMicro(), old+1)})
+	old := number(entries, name)
+	_, err = c.Swap(ctx, db, old, dialect.Entry{Kind: warningKind, Name: name, Value: value, Number: max(now.UnixMicro(), old+1)})
 	return err
 }
 

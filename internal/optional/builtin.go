@@ -14,8 +14,8 @@ type Builtin interface {
 	// the store's Discard must also record a scheduled message's due time; see package frozen.
 	SQL() SQL
 
-	// Edit replaces a dead message's content and requeues it, in one transaction that holds the lane row's lock.
-	// It returns [ErrChanged] unless e.Old still has its content and is the only dead row of its id.
+	// Edit replaces a parked message's content, and requeues it if it is dead, in one transaction that holds the lane row's lock.
+	// It returns [ErrChanged] unless e.Old still has its content and is the only row of its id in its state.
 	Edit(ctx context.Context, db dialect.DB, e *Edit) error
 
 	// RecordAll is like calling [dialect.Inbox.Record] for each id, with fewer round trips. The ids are sorted and

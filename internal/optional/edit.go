@@ -6,7 +6,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// An Edit is a dead row as it was read, and its new content.
+// An Edit is a parked row as the store returned it, and its new content.
 type Edit struct {
 	Old     *dialect.Parked
 	Headers string
@@ -19,4 +19,13 @@ var ErrChanged = errors.New("the message has changed")
 // DeadWithID returns the filter for an id's dead rows.
 func DeadWithID(id [16]byte) dialect.Filter {
 	return dialect.Filter{IDs: [][16]byte{id}, States: []string{dialect.Dead}}
+}
+
+// Filter selects the rows that have the id and the stored state of e.Old.
+func (e *Edit) Filter() dialect.Filter {
+	f := dialect.Filter{IDs: [][16]byte{e.Old.ID}, States: []string{e.Old.State}}
+	if e.Old.State == dialect.Retry {
+		f.States = append(f.States, dialect.Shelved)
+	}
+	return f
 }

@@ -55,7 +55,7 @@ func (b basic) Parked(ctx context.Context, f dialect.Filter, after int64, limit 
 	return rows, err
 }
 
-func (b basic) ByID(ctx context.Context, table dialect.Table, f dialect.Filter) (all []Row, err error) {
+func (b basic) Lookup(ctx context.Context, table dialect.Table, f dialect.Filter) (all []Row, err error) {
 	if table == dialect.ParkedTable {
 		return b.Parked(ctx, f, 0, math.MaxInt)
 	}

@@ -13,4 +13,8 @@
 //   - plan.go is where a replay starts. It decides whether the replay needs a list, which done.go selects.
 //   - run.go paces a replay's steps, and position.go encodes where to resume.
 //   - replay.go replays one step of a list, or undoes a discard. copy.go gives the messages new ids.
+//   - order.go counts what a command does to the order of keys, and keys.go searches the tables for that.
+//   - undo.go selects the discarded messages that can safely return.
+//   - rest.go finds out whether a message can be edited.
+//   - notes.go words the warnings.
 package selection

@@ -15,6 +15,8 @@ type Request struct {
 	// Cursor fixes the times. Its DoneAt and Pos are the rank of the last message that was replayed.
 	Cursor dialect.Cursor
 	NewIDs bool
+	// InOrder makes an undo fail if it cannot return messages to their place.
+	InOrder bool
 	// Tables names the outbox, so that no other accepts its positions.
 	Tables dialect.Tables
 	// Pauses holds the paused scopes, for [Counts.Unpaused].
@@ -59,6 +61,18 @@ const windowRows = 10 * pageRows
 // WalkDone passes the rows that q would replay to visit, in the order in which they were done, until visit
 // returns false. The source must be full.
 func (s *Source) WalkDone(ctx context.Context, q Request, visit func(*Row) bool) error {
+	return s.donePages(ctx, q, func(page []Row) error {
+		for i := range page {
+			if !visit(&page[i]) {
+				return errEnough
+			}
+		}
+		return nil
+	})
+}
+
+// donePages is like WalkDone, a page at a time.
+func (s *Source) donePages(ctx context.Context, q Request, visit func([]Row) error) error {
 	each := func(page []Row) error {
 		page = slices.DeleteFunc(page, func(r Row) bool { return !q.accepts(&r, q.Cursor.Begun) })
 		page, err := s.replayable(ctx, &q, page)
@@ -68,12 +82,7 @@ func (s *Source) WalkDone(ctx context.Context, q Request, visit func(*Row) bool)
 		if err != nil {
 			return err
 		}
-		for i := range page {
-			if !visit(&page[i]) {
-				return errEnough
-			}
-		}
-		return nil
+		return visit(page)
 	}
 	if len(q.IDs) == 0 {
 		return stopped(s.windows(ctx, q.Filter.Filter, q.Cursor, each))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // A Filter adds conditions that are checked here, so that no engine's collation or clock arithmetic has a say.
@@ -29,6 +30,9 @@ func (f *Filter) Plain() bool { return f.Conditions == Conditions{} }
 func (f *Filter) NeedsFull() bool {
 	return f.Conditions != Conditions{Error: f.Error, ExactError: f.ExactError}
 }
+
+// spares reports whether r is the notice of a loss that f does not name. Changing it would end an alarm unasked.
+func (f *Filter) spares(r *Row) bool { return r.Loss && len(f.IDs) == 0 && f.Type != frozen.LostType }
 
 // accepts reports whether r meets the added conditions. Ages count back from begun.
 func (f *Filter) accepts(r *Row, begun int64) bool {

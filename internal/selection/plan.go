@@ -3,15 +3,17 @@ package selection
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
 )
 
-// A Plan is a replay whose messages are fixed.
+// A Plan is a replay whose messages are fixed. The caller must close it.
 type Plan struct {
 	Counts
-	// Set lists the messages, and the caller must close it. It is nil if the cursor fixes them.
+	Order Order
+	// Set lists the messages. It is nil if the cursor fixes them.
 	Set *Set
 	// Racing reports whether the replay is an undo that races with relays.
 	Racing bool
@@ -32,24 +34,41 @@ func (s *Source) RunReplay(ctx context.Context, q Request, opts Options) (int, e
 	if err != nil {
 		return 0, &StoppedError{Resume: q.position(q.Cursor), Err: err}
 	}
-	defer p.Set.Close() //nolint:errcheck // the result matters more than a temporary file
+	defer p.Close() //nolint:errcheck // the result matters more than a temporary file
 	return p.Run(ctx)
 }
 
 // PlanReplay fixes the messages that RunReplay would replay. It ignores opts.DryRun.
 func (s *Source) PlanReplay(ctx context.Context, q Request, opts Options) (*Plan, error) {
 	opts.DryRun = false
+	plan := s.countReplay
 	// With a limit, only a list keeps later messages from taking the place of those that are gone.
-	listed := s.Full() && (opts.Limit > 0 || !s.storeReplays(q))
-	if !listed {
-		return s.countReplay(ctx, q, opts)
+	if s.Full() && (opts.Limit > 0 || len(q.IDs) > 0 || !s.storeReplays(q)) {
+		plan = s.listReplay
 	}
-	p, err := s.listReplay(ctx, q, opts)
+	p, err := plan(ctx, q, opts)
 	if err != nil {
 		return nil, err
 	}
-	p.Racing = q.Undoes(p.Set) && p.Unpaused > 0 && control.HasRelay(ctx, s.engine, s.db)
+	p.Racing = p.races(ctx)
+	p.Order, err = p.order(ctx)
+	if err != nil {
+		return nil, errors.Join(err, p.Close())
+	}
 	return p, nil
+}
+
+// races reports whether the replay is an undo that races with relays.
+func (p *Plan) races(ctx context.Context) bool {
+	return p.Set != nil && p.q.Undoes(p.Set) && p.Unpaused > 0 && control.HasRelay(ctx, p.s.engine, p.s.db)
+}
+
+// Close frees the plan's list.
+func (p *Plan) Close() error {
+	if p.Set == nil {
+		return nil
+	}
+	return p.Set.Close()
 }
 
 // storeReplays reports whether the store runs a replay without a list. Published messages need none: the cursor

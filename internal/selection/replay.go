@@ -3,6 +3,7 @@ package selection
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -126,6 +127,9 @@ func (r *Replay) replayLane(ctx context.Context, rows []Row) (int, error) {
 		}
 	}
 	parked, err := r.s.restore(ctx, park)
+	if r.s.tables.Denied(err) && r.q.InOrder {
+		return 0, fmt.Errorf("this user may not return messages to their place: apply `outbox schema --grants` again: %w", err)
+	}
 	if r.s.tables.Denied(err) {
 		r.Displaced = true
 		return r.replayLane(ctx, rows)

@@ -21,6 +21,18 @@ type Counts struct {
 	// Unpaused counts the messages that none of a replay's pauses covers. A pause of a destination does not
 	// count, because only relays know a message's destination.
 	Unpaused int
+	// Losses counts the notices of a loss.
+	Losses int
+	// Spared counts the messages that match the filter, but are not in the set.
+	Spared Spared
+}
+
+// Spared counts messages by the reason for leaving them out.
+type Spared struct {
+	// Losses counts the notices that the filter does not name.
+	Losses int
+	// Expired and Overtaken count what an undo would send too late, or perhaps out of order.
+	Expired, Overtaken int
 }
 
 // A Set holds selected messages, in the order in which a command changes them.
@@ -36,11 +48,13 @@ type Set struct {
 type entry struct {
 	Rank rank
 	ID   [16]byte
-	// Seq, Created and At are as in the selected row.
-	Seq, Created, At int64
+	// These are as in the selected row.
+	KeyHash, Seq, Created, At int64
+
 	State            int8 // an index of states
 	Delayed, Undated bool
-	Paused           bool
+	Paused, Loss     bool
+	Placed           bool // it has a place in a key
 }
 
 // A rank orders entries.
@@ -81,7 +95,10 @@ func collect(limit int, fill func(*Set) error) (*Set, error) {
 // add adds a row. A message that is added twice with the same rank counts once.
 func (s *Set) add(r *Row, at rank) {
 	e := entry{Rank: at, ID: r.ID, Seq: r.Seq, Created: r.Created, At: r.At, State: int8(slices.Index(states, r.State))} //nolint:gosec // there are few states
-	if r.State == dialect.Discarded && r.Seq == 0 {
+	e.KeyHash = r.KeyHash
+	e.Placed = r.Key.Valid && r.Seq != 0
+	e.Loss = r.Loss
+	if r.State == dialect.Discarded && r.Seq == 0 && !r.Loss {
 		e.Delayed = r.Due > r.Now
 		e.Undated = r.Due == 0 && r.Unmarked == ""
 	}
@@ -95,22 +112,32 @@ func (s *Set) full() bool { return s.limit > 0 && s.added >= s.limit }
 
 func (s *Set) count() error {
 	s.States = make(map[string]int)
+	return s.each(func(e entry) {
+		s.Len++
+		s.States[states[e.State]]++
+		if e.Delayed {
+			s.Delayed++
+		}
+		if e.Undated {
+			s.Undated++
+		}
+		if e.Loss {
+			s.Losses++
+		}
+		if !e.Paused {
+			s.Unpaused++
+		}
+	})
+}
+
+// each calls visit for the entries up to the limit.
+func (s *Set) each(visit func(entry)) error {
 	for step, err := range s.steps() {
 		if err != nil {
 			return err
 		}
-		s.Len += len(step)
 		for _, e := range step {
-			s.States[states[e.State]]++
-			if e.Delayed {
-				s.Delayed++
-			}
-			if e.Undated {
-				s.Undated++
-			}
-			if !e.Paused {
-				s.Unpaused++
-			}
+			visit(e)
 		}
 	}
 	return nil

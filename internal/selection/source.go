@@ -36,7 +36,7 @@ type lister interface {
 	Now(ctx context.Context) (int64, error)
 	Ready(ctx context.Context, f dialect.Filter, lane int, after int64, limit int) ([]Row, error)
 	Parked(ctx context.Context, f dialect.Filter, after int64, limit int) ([]Row, error)
-	ByID(ctx context.Context, table dialect.Table, f dialect.Filter) ([]Row, error)
+	Lookup(ctx context.Context, table dialect.Table, f dialect.Filter) ([]Row, error)
 }
 
 // New returns a source. It does no I/O.
@@ -98,7 +98,7 @@ func (s *Source) pages(ctx context.Context, last Row, read func(last Row, n int)
 func (s *Source) byID(ctx context.Context, table dialect.Table, f dialect.Filter, ids [][16]byte) (all []Row, err error) {
 	err = inParts(ctx, s, &s.lookups, distinct(ids), func(part [][16]byte) error {
 		f.IDs = part
-		rows, err := s.lister.ByID(ctx, table, f)
+		rows, err := s.lister.Lookup(ctx, table, f)
 		if err == nil {
 			all = append(all, rows...)
 		}

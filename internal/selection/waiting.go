@@ -38,7 +38,7 @@ func (s *Source) ForDiscard(ctx context.Context, f Filter, limit int) (*Set, err
 // ForExpiry selects the messages that a relay may expire.
 func (s *Source) ForExpiry(ctx context.Context, f Filter) (*Set, error) {
 	f.States = []string{dialect.Ready, dialect.Scheduled, dialect.Retry, dialect.Shelved, dialect.Held}
-	return s.waiting(ctx, f, 0, oldestFirst, func(r *Row) bool { return r.Replay == 0 && (r.Revision == 0 || !r.Key.Valid) })
+	return s.waiting(ctx, f, 0, oldestFirst, (*Row).MayExpire)
 }
 
 // A direction is the order in which a command changes a key's messages.
@@ -63,7 +63,9 @@ func (d direction) rank(r *Row) rank {
 func (s *Source) waiting(ctx context.Context, f Filter, limit int, order direction, affects func(*Row) bool) (*Set, error) {
 	return collect(limit, func(set *Set) error {
 		return s.walk(ctx, f, 0, func(r *Row) bool {
-			if affects(r) {
+			if f.spares(r) {
+				set.Spared.Losses++
+			} else if affects(r) {
 				set.add(r, order.rank(r))
 			}
 			return !set.full()

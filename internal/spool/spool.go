@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"os"
 	"slices"
 )
 
@@ -18,13 +17,12 @@ const runLength = 1 << 15
 
 // A Spool collects records, and returns them in order. T must have a fixed size, as package binary defines it.
 //
-// Full runs of records go to a temporary file. Where none can be written, as in a read-only container, they stay in memory.
+// Full runs of records go to a [File].
 type Spool[T any] struct {
 	compare func(a, b T) int
 	pending []T
 	runs    []*io.SectionReader
-	file    *os.File
-	size    int64
+	file    File
 }
 
 // New returns an empty spool. The caller must close it.
@@ -36,12 +34,7 @@ func (s *Spool[T]) Add(record T) {
 	if len(s.pending) < runLength {
 		return
 	}
-	data := s.encode()
-	run, err := s.write(data)
-	if err != nil {
-		run = io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data)))
-	}
-	s.runs = append(s.runs, run)
+	s.runs = append(s.runs, s.file.Append(s.encode()))
 	s.pending = s.pending[:0]
 }
 
@@ -53,24 +46,6 @@ func (s *Spool[T]) encode() []byte {
 		panic(err) // T has no fixed size
 	}
 	return data
-}
-
-// write appends a run to the temporary file.
-func (s *Spool[T]) write(data []byte) (*io.SectionReader, error) {
-	if s.file == nil {
-		file, err := os.CreateTemp("", "outbox-selection-")
-		if err != nil {
-			return nil, err
-		}
-		s.file = file
-		_ = os.Remove(file.Name()) // so that a kill leaves nothing; on Windows, Close removes it
-	}
-	if _, err := s.file.WriteAt(data, s.size); err != nil {
-		return nil, err
-	}
-	run := io.NewSectionReader(s.file, s.size, int64(len(data)))
-	s.size += run.Size()
-	return run, nil
 }
 
 // A head is the next record of a run.
@@ -118,12 +93,6 @@ func (s *Spool[T]) advance(heads []head[T], run io.Reader) ([]head[T], error) {
 
 // Close empties the spool and removes its file.
 func (s *Spool[T]) Close() error {
-	file := s.file
-	*s = Spool[T]{compare: s.compare}
-	if file == nil {
-		return nil
-	}
-	err := file.Close()
-	_ = os.Remove(file.Name()) // write has usually removed it
-	return err
+	s.pending, s.runs = nil, nil
+	return s.file.Close()
 }

@@ -18,8 +18,8 @@ func TestSortsAndDropsRepeats(t *testing.T) {
 			for i := range int64(distinct + 1000) { // few repeat, so that a lost run shows
 				s.Add(i * 7919 % distinct)
 			}
-			if len(s.pending) >= runLength || (s.size > 0) != (missing == "") {
-				t.Errorf("%d records are pending, and the file has %d bytes", len(s.pending), s.size)
+			if len(s.pending) >= runLength || (s.file.size > 0) != (missing == "") {
+				t.Errorf("%d records are pending, and the file has %d bytes", len(s.pending), s.file.size)
 			}
 			for range 2 {
 				var want int64
@@ -50,7 +50,7 @@ func TestReportsAFailedRead(t *testing.T) {
 	for i := range int64(runLength) {
 		s.Add(i)
 	}
-	if err := s.file.Close(); err != nil {
+	if err := s.file.file.Close(); err != nil {
 		t.Fatal(err)
 	}
 	for _, err := range s.All() {

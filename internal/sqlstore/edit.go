@@ -13,8 +13,8 @@ import (
 // EditSteps holds an engine's steps of [optional.Builtin]. They all run in one transaction.
 type EditSteps struct {
 	LockLane func() error
-	// Dead lists up to two dead rows of the message's id.
-	Dead func() ([]dialect.Parked, error)
+	// Rows lists up to two rows that match [optional.Edit.Filter].
+	Rows func() ([]dialect.Parked, error)
 	// Replace stores the new content.
 	Replace func() error
 	Requeue func() (int, error)
@@ -24,14 +24,14 @@ type EditSteps struct {
 //
 // It reads the result of each write, because a policy or a trigger can skip an update without an error.
 func (s EditSteps) Run(e *optional.Edit) error {
-	onlyDead := func(headers string, payload []byte, otherwise error) error {
-		dead, err := s.Dead()
+	onlyRow := func(headers string, payload []byte, otherwise error) error {
+		rows, err := s.Rows()
 		switch {
 		case err != nil:
 			return err
-		case len(dead) != 1 || dead[0].Pos != e.Old.Pos:
+		case len(rows) != 1 || rows[0].Pos != e.Old.Pos:
 			return optional.ErrChanged
-		case dead[0].Headers != headers || !bytes.Equal(dead[0].Payload, payload):
+		case rows[0].Headers != headers || !bytes.Equal(rows[0].Payload, payload):
 			return otherwise
 		}
 		return nil
@@ -39,19 +39,22 @@ func (s EditSteps) Run(e *optional.Edit) error {
 	if err := s.LockLane(); err != nil {
 		return err
 	}
-	if err := onlyDead(e.Old.Headers, e.Old.Payload, optional.ErrChanged); err != nil {
+	if err := onlyRow(e.Old.Headers, e.Old.Payload, optional.ErrChanged); err != nil {
 		return err
 	}
 	if err := s.Replace(); err != nil {
 		return err
 	}
-	if err := onlyDead(e.Headers, e.Payload, errNotStored); err != nil {
+	if err := onlyRow(e.Headers, e.Payload, errNotStored); err != nil {
 		return err
+	}
+	if e.Old.State != dialect.Dead {
+		return nil
 	}
 	if _, err := s.Requeue(); err != nil {
 		return err
 	}
-	dead, err := s.Dead()
+	dead, err := s.Rows()
 	if len(dead) > 0 {
 		return errStaysDead
 	}

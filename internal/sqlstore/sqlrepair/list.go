@@ -3,6 +3,7 @@ package sqlrepair
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"fmt"
 	"math"
 	"strings"
@@ -28,8 +29,11 @@ type Row struct {
 	Created, At, Now int64
 }
 
-// ByID returns all rows of a table that match f, in any order. The filter must have ids.
-func (t *Tables) ByID(ctx context.Context, table dialect.Table, f dialect.Filter) ([]Row, error) {
+// MayExpire reports whether a deadline or a TTL applies to the row.
+func (r *Row) MayExpire() bool { return r.Replay == 0 && (r.Revision == 0 || !r.Key.Valid) }
+
+// Lookup returns all rows of a table that match f, in any order. The filter must have ids, or a key for parked rows.
+func (t *Tables) Lookup(ctx context.Context, table dialect.Table, f dialect.Filter) ([]Row, error) {
 	rest, b := t.matching(table, f)
 	return t.list(ctx, table, rest, b, math.MaxInt32)
 }
@@ -90,6 +94,25 @@ func (t *Tables) DoneEdge(ctx context.Context, at dialect.Cursor, n int) (int64,
 		return at.Until, err
 	}
 	return min(last.Int64+1, at.Until), err
+}
+
+// Deadlines returns the deadlines of those done rows with these ids that have one, by pos.
+func (t *Tables) Deadlines(ctx context.Context, ids [][16]byte) (map[int64]time.Time, error) {
+	rest, b := t.matching(dialect.DoneTable, dialect.Filter{IDs: ids})
+	deadlines := make(map[int64]time.Time)
+	return deadlines, t.e.Read(ctx, t.db, func(tx *sql.Tx) error {
+		return sqlstore.Each(ctx, tx, func(rows *sql.Rows) error {
+			var pos int64
+			var text []byte
+			err := rows.Scan(&pos, &text)
+			var headers map[string]string
+			_ = json.Unmarshal(text, &headers) // malformed headers have no deadline
+			if deadline := frozen.ParseExpiry(headers[frozen.ExpiryHeader]); !deadline.IsZero() {
+				deadlines[pos] = deadline
+			}
+			return err
+		}, t.e.Expand("SELECT d.pos, d.headers"+rest), b.args...)
+	})
 }
 
 // Now returns the database's time.

@@ -1,0 +1,84 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/outbox-suite/outbox/internal/selection"
+)
+
+// A Selection holds the messages that a requeue, edit, discard, undo or replay will change. Show it to a person, and then
+// pass it to [Operator.Apply]. Messages that come to match in the meantime stay as they are.
+//
+// A selection locks nothing. A large one takes a few megabytes of memory and a temporary file, so close it.
+// It is not safe for concurrent use.
+type Selection struct {
+	o      *Outbox
+	counts selection.Counts
+	order  selection.Order
+	notes  []string
+	set    *selection.Set // only for a requeue or a discard
+	apply  applyFunc      // nil once applied or closed
+	close  func() error
+}
+
+// An applyFunc changes the selected messages, and returns their number.
+type applyFunc func(context.Context, *Operator) (int, error)
+
+// audited returns a function that calls do, and records one action unless its Operator is nil.
+func audited(action, flags string, do func(context.Context) (int, error)) applyFunc {
+	return func(ctx context.Context, p *Operator) (int, error) {
+		if p == nil {
+			return do(ctx)
+		}
+		return p.record(ctx, action, flags, func() (int, error) { return do(ctx) })
+	}
+}
+
+// Len returns the number of messages.
+func (s *Selection) Len() int { return s.counts.Len }
+
+// States returns how many messages were in each state. For a replay of several states on an engine from another
+// module, it is empty.
+func (s *Selection) States() map[string]int { return maps.Clone(s.counts.States) }
+
+// Notes returns what a person should know before the action. [Operator.Apply] may append to them.
+func (s *Selection) Notes() []string { return slices.Clone(s.notes) }
+
+// Order says what a discard, an undo or a replay does to the order of keys. [Selection.Notes] says the same in words.
+type Order struct {
+	// Released counts the newer messages of the same keys that a discard lets go on.
+	Released int
+	// OvertakenKeys counts the keys that have gone on: a message of the undo or replay would follow a newer one.
+	// It includes the keys that an undo leaves out for that reason.
+	OvertakenKeys int
+	// Incomplete reports whether the count may be too low, as when relays keep no published messages.
+	Incomplete bool
+}
+
+// Order returns the action's effect on the order of keys, as of the selection.
+func (s *Selection) Order() Order {
+	return Order{Released: s.order.Released, OvertakenKeys: s.order.Overtaken, Incomplete: s.order.Doubt != ""}
+}
+
+// Close frees the selection. It may be called more than once.
+func (s *Selection) Close() error {
+	s.apply = nil
+	if s.close == nil {
+		return nil
+	}
+	return s.close()
+}
+
+// Apply changes the selected messages, each at most once, and records the action. It returns their number, even
+// with an error. That is below [Selection.Len] if relays or other operators got to some first. A selection can be applied once.
+func (p *Operator) Apply(ctx context.Context, s *Selection) (int, error) {
+	if s == nil || s.o != p.o || s.apply == nil {
+		return 0, fmt.Errorf("apply: %w", &InvalidError{Field: "selection", Reason: "is used, closed or from another outbox: select the messages again"})
+	}
+	apply := s.apply
+	s.apply = nil
+	return apply(ctx, p)
+}
