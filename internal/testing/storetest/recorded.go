@@ -33,7 +33,7 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	_, err = tables.DoneEdge(ctx, all, 9)
 	f.OK(err)
 	for _, table := range []dialect.Table{dialect.ReadyTable, dialect.ParkedTable, dialect.DoneTable} {
-		rows(tables.ByID(ctx, table, peek.EveryCondition(1)))
+		rows(tables.Lookup(ctx, table, peek.EveryCondition(1)))
 	}
 	rows(tables.Parked(ctx, dialect.Filter{}, 0, 9))
 	rows(tables.ReadyOfKeys(ctx, []int64{1, 2}, lane, 0, 9, 9))
