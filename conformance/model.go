@@ -201,7 +201,6 @@ func (m *model) lead(it *item) {
 	case m.stopped, it.in(outbox.Retry) && !it.due, it.in(outbox.Shelved) && m.paused: // no relay reads it
 	case overdue && it.mayExpire():
 		m.set(it, outbox.Expired)
-		it.reason = ""
 	case m.paused && it.Topic == paused.Topic:
 		m.set(it, outbox.Shelved)
 	default:

@@ -58,7 +58,8 @@ const Shelved = "shelved"
 // Expired is the outcome of a message whose deadline passed. It is stored as [Discarded], with [ExpiredReason].
 const Expired = "expired"
 
-// ExpiredReason is the reason of an expired message.
+// ExpiredReason is the reason of an expired message. To keep a parked row's last error, an engine may add ": " and
+// that error, within [MaxReason] bytes of valid UTF-8. Its filter for the outcome [Expired] must then match both forms.
 const ExpiredReason = "its deadline passed"
 
 // The outcomes of a message in the done table.

@@ -535,10 +535,16 @@ SELECT r.lane, r.seq, ` + contentOf(`r`) + `,
 FROM ` + readyRefs + `
 ORDER BY n.nth`
 
+var reasons = sqlstore.Reasons{
+	Literal:   func(s string) string { return `0x` + sqlstore.Hex(s) },
+	Concat:    `CONCAT(%s, %s)`,
+	Substring: `SUBSTRING(%s, %v, %v)`,
+}
+
 var expireParkedSQL = `
 INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
 SELECT p.lane, p.seq, ` + contentOf(`p`) + `,
-    p.attempts, 'discarded', '` + dialect.ExpiredReason + `'
+    p.attempts, 'discarded',` + reasons.Expired(`p.reason`) + `
 FROM ` + parkedRefs + `
 WHERE p.lane = ?
 ORDER BY n.nth`

@@ -42,7 +42,7 @@ func (s *store) filters() sqlstore.Filters {
 	return sqlstore.Filters{
 		Lanes: s.tables.Lanes, Match: match, NotErased: sqlstore.Condition{Text: notErased},
 		Older:      func(w *sqlstore.Where, column string, age time.Duration) { w.Add(column+" <= "+ago, micros(age)) },
-		FirstShelf: firstShelf, Retry: strconv.Itoa(retry),
+		FirstShelf: firstShelf, Reasons: reasons, Retry: strconv.Itoa(retry),
 	}
 }
 

@@ -341,13 +341,20 @@ WHERE p.lane = ? AND p.pos = ? AND p.id = ?`
 
 var expireReadySQL = `
 INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
-SELECT /*+ INDEX(r (lane seq)) */ r.seq, 0, 'discarded', ?, ` + contentOf(`r`) + `
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, 0, 'discarded', ` + reasons.Literal(dialect.ExpiredReason) + `, ` + contentOf(`r`) + `
 FROM {ready} r
 WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
 
+// reasons works on hex digits, because UTL_RAW.SUBSTR fails beyond a value's end.
+var reasons = sqlstore.Reasons{
+	Literal:   func(s string) string { return `HEXTORAW('` + sqlstore.Hex(s) + `')` },
+	Concat:    `HEXTORAW(RAWTOHEX(%s) || RAWTOHEX(%s))`,
+	Substring: `HEXTORAW(SUBSTR(RAWTOHEX(%s), 2 * %v - 1, 2 * %v))`,
+}
+
 var expireParkedSQL = `
 INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
-SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts, 'discarded', ?, ` + contentOf(`p`) + `
+SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts, 'discarded',` + reasons.Expired(`p.reason`) + `, ` + contentOf(`p`) + `
 FROM {parked} p
 WHERE p.lane = ? AND p.pos = ? AND p.id = ?`
 

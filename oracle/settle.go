@@ -39,8 +39,8 @@ func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settle
 	}{
 		{t.Archive, s.sql.archiveReady, refColumns(lane, t.Published)},
 		{t.Archive, s.sql.archiveParked, refColumns(lane, t.PublishedParked)},
-		{true, s.sql.expireReady, expiryColumns(lane, t.Expired)},
-		{true, s.sql.expireParked, expiryColumns(lane, t.ExpiredParked)},
+		{true, s.sql.expireReady, refColumns(lane, t.Expired)},
+		{true, s.sql.expireParked, refColumns(lane, t.ExpiredParked)},
 		{true, s.sql.deleteParked, refColumns(lane, slices.Concat(t.PublishedParked, t.ExpiredParked))},
 		{true, s.sql.fail, failureColumns(lane, t.Failed)},
 		{true, s.sql.failParked, failureColumns(lane, t.FailedParked)},
@@ -108,21 +108,16 @@ func refColumns(lane int, refs []dialect.Ref) []any {
 	return []any{repeat(int64(lane), len(refs)), places, ids}
 }
 
-// expiryColumns returns the arguments of expireReadySQL and expireParkedSQL, one slice per column.
-func expiryColumns(lane int, refs []dialect.Ref) []any {
-	return append([]any{repeat(raw(dialect.ExpiredReason), len(refs))}, refColumns(lane, refs)...)
-}
-
 // failureColumns returns the arguments of failSQL and failParkedSQL, one slice per column.
 func failureColumns(lane int, list []dialect.Failure) []any {
 	var (
 		attempts, states, blocking []int64
-		reasons                    [][]byte
+		texts                      [][]byte
 		delays                     []sql.NullInt64
 	)
 	for _, f := range list {
 		attempts = append(attempts, int64(min(f.Attempts, math.MaxInt32)))
-		reasons = append(reasons, raw(f.Reason))
+		texts = append(texts, raw(f.Reason))
 		blocking = append(blocking, bit(f.Blocking))
 		if f.Dead {
 			states = append(states, dead)
@@ -131,5 +126,5 @@ func failureColumns(lane int, list []dialect.Failure) []any {
 		}
 		delays = append(delays, sql.NullInt64{Int64: sqlstore.Micros(f.Delay), Valid: !f.Dead})
 	}
-	return append([]any{attempts, reasons, states, delays, blocking}, refColumns(lane, sqlstore.Refs(list))...)
+	return append([]any{attempts, texts, states, delays, blocking}, refColumns(lane, sqlstore.Refs(list))...)
 }

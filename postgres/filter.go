@@ -10,7 +10,7 @@ import (
 // filters returns the engine's conditions for operators' filters.
 func (s *store) filters() sqlstore.Filters {
 	return sqlstore.Filters{
-		Lanes: s.tables.Lanes, Match: match, Older: older, FirstShelf: firstShelfSQL,
+		Lanes: s.tables.Lanes, Match: match, Older: older, FirstShelf: firstShelfSQL, Reasons: reasons,
 		NotErased: sqlstore.Condition{Text: "headers <> ?::text", Args: []any{sqlkey.Erased}},
 	}
 }

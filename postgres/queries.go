@@ -491,7 +491,14 @@ INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
 SELECT lane, seq, ` + content + `, 0, 'discarded', '` + dialect.ExpiredReason + `'
 FROM gone ORDER BY seq` + keepErrorCodeSQL
 
-const expireParkedSQL = `
+var reasons = sqlstore.Reasons{
+	Literal:   func(s string) string { return `'` + s + `'` },
+	Concat:    `%s || %s`,
+	Substring: `substr(%s, %v, %v)`,
+	Bytes:     `octet_length(%s)`,
+}
+
+var expireParkedSQL = `
 -- By parked's primary key.
 WITH gone AS (
     DELETE FROM {parked}
@@ -499,7 +506,7 @@ WITH gone AS (
     RETURNING *
 )` + beginCopySQL + `
     INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
-    SELECT lane, seq, ` + content + `, attempts, 'discarded', '` + dialect.ExpiredReason + `'
+    SELECT lane, seq, ` + content + `, attempts, 'discarded',` + reasons.Expired(`reason`) + `
     FROM gone ORDER BY seq, pos` + endCopySQL
 
 // failureSQL selects the nth failure. Failures are sorted by place, so a binary search finds that of a row. A join that was

@@ -371,9 +371,18 @@ FROM {ready}
 WHERE +lane = ?1 AND seq IN (SELECT value FROM json_each(?2))
 ORDER BY seq`
 
-const expireParkedSQL = `
+var reasons = sqlstore.Reasons{
+	Literal:   func(s string) string { return `'` + s + `'` },
+	Concat:    `%s || %s`,
+	Substring: `substr(%s, %v, %v)`,
+	Bytes:     `length(CAST(%s AS BLOB))`,
+}
+
+var isExpiredSQL = ` AND outcome = 'discarded' AND ` + reasons.IsExpired(`reason`)
+
+var expireParkedSQL = `
 INSERT INTO {done} (` + content + `, attempts, outcome, reason)
-SELECT ` + content + `, attempts, 'discarded', '` + dialect.ExpiredReason + `'
+SELECT ` + content + `, attempts, 'discarded',` + reasons.Expired(`reason`) + `
 FROM {parked}
 WHERE +lane = ?1 AND pos IN (SELECT value FROM json_each(?2))
 ORDER BY seq`
@@ -478,7 +487,6 @@ const (
 	hasTypeSQL     = ` AND type = ?`
 	hasStateSQL    = ` AND state IN (SELECT value FROM json_each(?))`
 	hasOutcomeSQL  = ` AND outcome = ?`
-	isExpiredSQL   = ` AND outcome = 'discarded' AND reason = '` + dialect.ExpiredReason + `'`
 	isOlderSQL     = ` AND created_at <= ` + now + ` - ?`
 	notShelvedSQL  = ` AND (state <> 'retry' OR available_at < ` + firstShelf + `)`
 	onlyShelvedSQL = ` AND (state <> 'retry' OR available_at >= ` + firstShelf + `)`

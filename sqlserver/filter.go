@@ -11,7 +11,7 @@ import (
 
 // filters returns the engine's conditions for operators' filters.
 func (s *store) filters() sqlstore.Filters {
-	return sqlstore.Filters{Lanes: s.tables.Lanes, Match: match, NotErased: sqlstore.Condition{Text: notErased}, Older: older, FirstShelf: firstShelf}
+	return sqlstore.Filters{Lanes: s.tables.Lanes, Match: match, NotErased: sqlstore.Condition{Text: notErased}, Older: older, FirstShelf: firstShelf, Reasons: reasons}
 }
 
 // older implements [sqlstore.Filters.Older].

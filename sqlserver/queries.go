@@ -468,16 +468,20 @@ FROM ` + refList + ` AS n
 ` + parkedOf + `
 ORDER BY n.nth`
 
-var expiredReason = `0x` + sqlstore.Hex(dialect.ExpiredReason)
+var reasons = sqlstore.Reasons{
+	Literal:   func(s string) string { return `0x` + sqlstore.Hex(s) },
+	Concat:    `%s + %s`,
+	Substring: `SUBSTRING(%s, %v, %v)`,
+}
 
 var expireReadySQL = `
 INSERT INTO {done} (seq, ` + content + `, attempts, outcome, reason)
-SELECT r.seq, ` + contentOf(`r`) + `, 0, 'discarded', ` + expiredReason + `
+SELECT r.seq, ` + contentOf(`r`) + `, 0, 'discarded', ` + reasons.Literal(dialect.ExpiredReason) + `
 FROM ` + refList + ` AS n
 ` + readyOf + `
 ORDER BY r.seq`
 
-var expireParkedSQL = discardParked(expiredReason)
+var expireParkedSQL = discardParked(reasons.Expired(`p.reason`))
 
 var failSQL = `
 INSERT INTO {parked} (seq, ` + content + `, attempts, reason, blocking, state, available_at, twin)

@@ -7,6 +7,7 @@
 //	what                    is stored as                                               see
 //
 //	expired message         discarded, with the reason "its deadline passed"           row.go
+//	  with a last error     the reason "its deadline passed: ", then the error         row.go
 //	shelved message         retry, due in 2110 or later; the time names the shelf      row.go, dialect/control.go
 //	due time of a discard   the reason "[outbox due] ", then Unix microseconds         row.go
 //	recovered discard       "[outbox recovered] " before the reason                    row.go
@@ -35,5 +36,5 @@
 //	receiver's report       a control entry, on an engine without a table for it       internal/engine/reports.go
 //
 // The forms that every engine must know have their constants in package dialect. An engine's filters and counts
-// tell expired and shelved messages apart in SQL; see internal/sqlstore/filter.go.
+// tell expired and shelved messages apart in SQL; see filter.go and expired.go in internal/sqlstore.
 package frozen

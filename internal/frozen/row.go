@@ -12,6 +12,10 @@ import (
 // DueMark begins the reason of a message that was discarded while scheduled. Its due time follows, in Unix microseconds.
 const DueMark = "[outbox due] "
 
+// ExpiredMark precedes the last error of an expired message. The error loses its end if both do not fit the column.
+// Releases up to 0.5.0 take such a message for a discarded one.
+const ExpiredMark = dialect.ExpiredReason + ": "
+
 // recoveredMark precedes the reason of a discarded message once a replay has recovered it.
 const recoveredMark = "[outbox recovered] "
 
@@ -30,8 +34,9 @@ type Decoded struct {
 	// State is the state that operators see, so it may be [dialect.Shelved] or [dialect.Expired].
 	State string
 	// Reason is the reason that operators see. That of a done message has no mark, and no relay's note.
+	// That of an expired message is its last error, or [dialect.ExpiredReason] if it had none.
 	Reason string
-	// Unmarked is the stored reason without its marks, for [RecoveredReason].
+	// Unmarked is the stored reason without the marks of a due time and a recovery, for [RecoveredReason].
 	Unmarked string
 	// Due is the due time in Unix microseconds, or 0. A message that was discarded while scheduled has one too.
 	Due int64
@@ -77,8 +82,9 @@ func decodeDiscarded(reason string) Decoded {
 		}
 	}
 	d.Unmarked = reason
-	if reason == dialect.ExpiredReason {
-		d.State = dialect.Expired
+	reason, marked := strings.CutPrefix(reason, ExpiredMark)
+	if marked || reason == dialect.ExpiredReason {
+		d.State, d.Reason = dialect.Expired, dialect.ExpiredReason
 	}
 	if KindOf(reason).IsFailure() {
 		d.Reason = reason

@@ -22,6 +22,11 @@ func TestDecodeDiscarded(t *testing.T) {
 		CrashedText:                     {State: "discarded", Reason: CrashedText, Unmarked: CrashedText},
 		expired:                         {State: "expired", Reason: expired, Unmarked: expired},
 		"[outbox recovered] " + expired: {State: "expired", Reason: expired, Unmarked: expired, Recovered: true},
+
+		expired + ": 503": {State: "expired", Reason: "503", Unmarked: expired + ": 503"},
+		expired + ": ":    {State: "expired", Reason: expired, Unmarked: expired + ": "},
+		expired + " by":   {State: "discarded", Reason: expired + " by", Unmarked: expired + " by"},
+		"[outbox recovered] " + expired + ": 503": {State: "expired", Reason: "503", Unmarked: expired + ": 503", Recovered: true},
 	} {
 		if got := Decode(Stored{State: "discarded", Reason: reason}); got != want || !got.Dropped() {
 			t.Errorf("a discard with the reason %q is %+v, want %+v", reason, got, want)

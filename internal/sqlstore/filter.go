@@ -57,6 +57,8 @@ type Filters struct {
 	FirstShelf string
 	// Retry is a literal for that state, if the engine does not store it as text.
 	Retry string
+	// Reasons tells expired messages from other discarded ones.
+	Reasons Reasons
 }
 
 // Of returns the conditions on a table of messages.
@@ -117,7 +119,7 @@ func (e Filters) Done(f dialect.Filter) *Where {
 	w.All = w.All || f.DoneWithin > 0 || f.DoneBefore > 0
 	if f.Outcome == dialect.Expired {
 		e.Match(w, "d.outcome", dialect.Discarded)
-		e.Match(w, "d.reason", dialect.ExpiredReason)
+		w.Add(e.Reasons.IsExpired("d.reason"))
 	} else if f.Outcome != "" {
 		e.Match(w, "d.outcome", f.Outcome)
 	}

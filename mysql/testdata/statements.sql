@@ -1102,7 +1102,13 @@ ORDER BY n.nth
 -- expireParked --
 INSERT INTO `Odd "x"`.`order_done` (lane, seq, id, topic, `key`, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
 SELECT p.lane, p.seq, p.id, p.topic, p.`key`, p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay,
-    p.attempts, 'discarded', 'its deadline passed'
+    p.attempts, 'discarded',
+    CASE WHEN p.reason NOT IN (0x697420776169747320666f722061207061757365206f7220612070616365, 0x697473206c616e6520776173206e6f742072656c6561736564, 0x612074727920626567616e20616674657220697473206c616e65207761732074616b656e206f766572)
+    THEN CONCAT(0x69747320646561646c696e65207061737365643a20, SUBSTRING(p.reason, 1, CASE
+        WHEN SUBSTRING(p.reason, 1979, 1) >= 0xc2 THEN 1978
+        WHEN SUBSTRING(p.reason, 1978, 1) >= 0xe0 THEN 1977
+        WHEN SUBSTRING(p.reason, 1977, 1) >= 0xf0 THEN 1976 ELSE 1979 END))
+    ELSE 0x69747320646561646c696e6520706173736564 END
 FROM JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS n
 STRAIGHT_JOIN `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos AND p.id = UNHEX(SUBSTRING(CAST(? AS BINARY), n.nth * 32 - 31, 32))
 WHERE p.lane = ?

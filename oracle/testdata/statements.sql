@@ -619,15 +619,21 @@ WHERE r.lane = :1 AND r.seq = :2 AND r.id = :3
 
 -- expireReady --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_DONE" (seq, attempts, outcome, reason, lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
-SELECT /*+ INDEX(r (lane seq)) */ r.seq, 0, 'discarded', :1, r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, 0, 'discarded', HEXTORAW('69747320646561646c696e6520706173736564'), r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload
 FROM "Odd x"."ORDER" r
-WHERE r.lane = :2 AND r.seq = :3 AND r.id = :4
+WHERE r.lane = :1 AND r.seq = :2 AND r.id = :3
 
 -- expireParked --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_DONE" (seq, attempts, outcome, reason, lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
-SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts, 'discarded', :1, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.created_at, p.revision, p.replay, p.payload_empty, p.headers, p.payload
+SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts, 'discarded',
+    CASE WHEN p.reason NOT IN (HEXTORAW('697420776169747320666f722061207061757365206f7220612070616365'), HEXTORAW('697473206c616e6520776173206e6f742072656c6561736564'), HEXTORAW('612074727920626567616e20616674657220697473206c616e65207761732074616b656e206f766572'))
+    THEN HEXTORAW(RAWTOHEX(HEXTORAW('69747320646561646c696e65207061737365643a20')) || RAWTOHEX(HEXTORAW(SUBSTR(RAWTOHEX(p.reason), 2 * 1 - 1, 2 * CASE
+        WHEN HEXTORAW(SUBSTR(RAWTOHEX(p.reason), 2 * 1979 - 1, 2 * 1)) >= HEXTORAW('c2') THEN 1978
+        WHEN HEXTORAW(SUBSTR(RAWTOHEX(p.reason), 2 * 1978 - 1, 2 * 1)) >= HEXTORAW('e0') THEN 1977
+        WHEN HEXTORAW(SUBSTR(RAWTOHEX(p.reason), 2 * 1977 - 1, 2 * 1)) >= HEXTORAW('f0') THEN 1976 ELSE 1979 END))))
+    ELSE HEXTORAW('69747320646561646c696e6520706173736564') END, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.created_at, p.revision, p.replay, p.payload_empty, p.headers, p.payload
 FROM "Odd x"."ORDER_PARKED" p
-WHERE p.lane = :2 AND p.pos = :3 AND p.id = :4
+WHERE p.lane = :1 AND p.pos = :2 AND p.id = :3
 
 -- deleteReady --
 DELETE /*+ DISABLE_PARALLEL_DML INDEX(r (lane seq)) */ FROM "Odd x"."ORDER" r WHERE lane = :1 AND seq = :2 AND id = :3

@@ -788,7 +788,13 @@ ORDER BY r.seq
 -- expireParked --
 -- By parked's primary key, under the lane row's lock.
 INSERT INTO [a]]b[].[]]]]; -- '_done] (seq, lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT p.seq, p.lane, p.id, p.topic, p.[key], p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay, p.attempts, 'discarded', 0x69747320646561646c696e6520706173736564
+SELECT p.seq, p.lane, p.id, p.topic, p.[key], p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay, p.attempts, 'discarded', 
+    CASE WHEN p.reason NOT IN (0x697420776169747320666f722061207061757365206f7220612070616365, 0x697473206c616e6520776173206e6f742072656c6561736564, 0x612074727920626567616e20616674657220697473206c616e65207761732074616b656e206f766572)
+    THEN 0x69747320646561646c696e65207061737365643a20 + SUBSTRING(p.reason, 1, CASE
+        WHEN SUBSTRING(p.reason, 1979, 1) >= 0xc2 THEN 1978
+        WHEN SUBSTRING(p.reason, 1978, 1) >= 0xe0 THEN 1977
+        WHEN SUBSTRING(p.reason, 1977, 1) >= 0xf0 THEN 1976 ELSE 1979 END)
+    ELSE 0x69747320646561646c696e6520706173736564 END
 FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
    ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2

@@ -1,9 +1,12 @@
 package storetest
 
 import (
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // replayable counts the done messages with an outcome.
@@ -40,8 +43,9 @@ func testSettleExpired(f *Fixture) {
 	f.Is("ready", f.ReadyTopics(), "[first last]")
 	f.Is("parked", f.Parked(), "[a2:retry* x2:dead]")
 	f.Is("content of all messages", all(), before)
-	f.Is("expired messages and their attempts", f.List(`SELECT topic, attempts FROM {done} WHERE reason = {arg} ORDER BY seq`, Text(dialect.ExpiredReason)),
-		"[a1 1 b1 1 b2 0 c1 0 x1 1 x3 0 x4 0]")
+	const withReason = `SELECT topic, attempts FROM {done} WHERE reason = {arg} ORDER BY seq`
+	f.Is("expired without an error", f.List(withReason, Text("its deadline passed")), "[c1 0 x3 0 x4 0]")
+	f.Is("expired after an error", f.List(withReason, Text("its deadline passed: refused")), "[a1 1 b1 1 b2 0 x1 1]")
 
 	f.Is("discarded by an operator", f.Discard(dialect.Filter{Topic: "x2"}, 9), 1)
 	f.tick()
@@ -51,6 +55,46 @@ func testSettleExpired(f *Fixture) {
 	n, _, err := f.Store.Replay(f.Context(), f.DB, dialect.Filter{All: true, Outcome: dialect.Expired}, nil, 99)
 	f.OK(err)
 	f.Is("replayed", n, 7)
+}
+
+// testExpiredReason checks what an expiry keeps of a parked message's reason.
+func testExpiredReason(f *Fixture) {
+	const bare, mark = "its deadline passed", "its deadline passed: "
+	const room = dialect.MaxReason - len(mark)
+	lease := f.Claim(1, "me")
+	expire := func(reason string) string {
+		m := lettered("x1")[0]
+		f.Insert(m)
+		f.Settle(lease, dialect.Settlement{Failed: []dialect.Failure{{Ref: f.Refs("x1")[0], Reason: reason}}})
+		if reason == "" {
+			f.Exec(`UPDATE {parked} SET reason = NULL`)
+		}
+		f.Settle(lease, dialect.Settlement{ExpiredParked: f.ParkedRefs("x1")})
+		rows, err := f.Store.(dialect.Viewer).ViewMessage(f.Context(), f.DB, m.ID)
+		f.OK(err)
+		return rows[0].Reason
+	}
+	for _, note := range []string{"", frozen.ShelvedText, frozen.UnreleasedText, frozen.BegunText} {
+		f.Is("after the note "+note, expire(note), bare)
+	}
+	for _, text := range []string{`"'\ä% `, frozen.CrashedText, strings.Repeat("x", room-2) + "ä"} {
+		f.Is("after an error that fits", expire(text), mark+text)
+	}
+	long := []string{strings.Repeat("x", dialect.MaxReason), strings.Repeat("ä", dialect.MaxReason/2)}
+	for _, char := range []string{"§", "ก", "😀"} {
+		for inside := 1; inside < len(char); inside++ {
+			long = append(long, strings.Repeat("x", room-inside)+char)
+		}
+	}
+	for _, text := range long {
+		got := expire(text)
+		f.Is("valid text that fits", utf8.ValidString(got) && len(got) <= dialect.MaxReason, true)
+		f.Is("all but the error's end", strings.HasPrefix(mark+text, got) && len(got) > room-len(mark), true)
+	}
+
+	f.Exec(`UPDATE {done} SET reason = {arg}`, Text(bare+" by"))
+	f.tick()
+	f.Is("expired, of discards with a similar error", f.replayable(dialect.Expired), 0)
 }
 
 // testOlderThan selects ready and parked messages by the time of their enqueue.

@@ -36,7 +36,7 @@ var groups = []struct{ statements, tests string }{
 		"SettleOutcomes SettleNamedRows",
 	},
 	{"deleteParked", "SettleOutcomes SettleNamedRows SurfaceOneLane"},
-	{"expire expireReady expireParked", "SettleExpired SettleNamedRows"},
+	{"expire expireReady expireParked", "SettleExpired ExpiredReason SettleNamedRows"},
 	{"unshelve chooseShelved", "Unshelve LostDuringUnshelve ThiefHasNotCommitted OtherLanesLocked"},
 	{"shelved shelfHeads", "Unshelve"},
 	{"lockEntry setEntry changeEntry deleteEntry", "Swap"},

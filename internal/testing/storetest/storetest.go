@@ -127,6 +127,7 @@ var tests = []test{
 	{"ShelvedAreNoRetries", testShelvedAreNoRetries},
 	{"ShelfCostFlat", testShelfCostFlat},
 	{"SettleExpired", testSettleExpired},
+	{"ExpiredReason", testExpiredReason},
 	{"OlderThan", testOlderThan},
 	{"Cancel", testCancel},
 	{"CancelAndSurface", testCancelAndSurface},

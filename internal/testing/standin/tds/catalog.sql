@@ -28,6 +28,8 @@ END $$;
 
 -- Bytes and times. DATEADD and DATEDIFF overflow beyond int.
 
+CREATE OPERATOR public.+ (FUNCTION = byteacat, LEFTARG = bytea, RIGHTARG = bytea);
+
 CREATE FUNCTION sys.datalength(bytea) RETURNS int LANGUAGE sql STABLE AS $$ SELECT octet_length($1) $$;
 CREATE FUNCTION sys.replicate(text, int) RETURNS text LANGUAGE sql AS $$ SELECT repeat($1, $2) $$;
 CREATE FUNCTION sys.hashbytes(text, bytea) RETURNS bytea LANGUAGE sql AS $$ SELECT sha256($2) WHERE $1 = 'SHA2_256' $$;
