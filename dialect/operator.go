@@ -58,6 +58,9 @@ type Parked struct {
 	DueIn sql.Null[time.Duration]
 	// ParkedAt is the database time, in UTC, when the message was parked or last failed.
 	ParkedAt time.Time
+	// Loss reports whether this scheduled row is a receiver's notice of lost messages, which is never delivered.
+	// Package outbox sets it; a store leaves it false.
+	Loss bool
 }
 
 // Operator holds the administrative operations.

@@ -43,6 +43,8 @@ type Standing struct {
 	// Recovered reports whether a replay has marked this discarded or expired row as taken back.
 	// Package outbox sets it; a store leaves it false.
 	Recovered bool
+	// Loss is like [Parked.Loss]. It stays set after a discard.
+	Loss bool
 }
 
 // LaneState is a lane as an operator sees it.

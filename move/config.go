@@ -117,6 +117,8 @@ type Report struct {
 	Shelved int64 `json:"shelved"`
 	// Controls counts the scopes that have a pause, pace or longest age.
 	Controls int64 `json:"controls"`
+	// Losses counts a receiver's notices of lost messages. Scheduled includes them.
+	Losses int64 `json:"losses,omitempty"`
 }
 
 func (r *Report) add(table dialect.Table, records []dialect.Record) {
@@ -126,8 +128,11 @@ func (r *Report) add(table dialect.Table, records []dialect.Record) {
 		dialect.InboxTable: &r.Inbox, dialect.ProgressTable: &r.Progress, dialect.AuditTable: &r.Audit,
 	}[table]
 	for i := range records {
-		state := frozen.Decode(frozen.Stored{State: records[i].State, Due: records[i].AvailableAt}).State
-		*cmp.Or(count, states[state], &r.Dead)++
+		row := frozen.Decode(frozen.Stored{State: records[i].State, Type: string(records[i].Type), Due: records[i].AvailableAt})
+		*cmp.Or(count, states[row.State], &r.Dead)++
+		if row.Loss {
+			r.Losses++
+		}
 		r.Bytes += int64(len(records[i].Headers) + len(records[i].Payload))
 	}
 }

@@ -36,9 +36,15 @@ func TestConsumerOverview(t *testing.T) {
 func TestLossIsShown(t *testing.T) {
 	box := uitest.NewBox(t, 2)
 	uitest.Receive(t, box, "east", uitest.Source{Loss: &receive.Loss{ID: "1", Topic: "orders", Messages: 80, Reason: "<b>trimmed"}})
-	client{t, uitest.NewPage(t, box, ui.Config{}), ""}.awaits("/", "80 lost: &lt;b&gt;trimmed", `href="/parked?id=`)
+	c := client{t, uitest.NewPage(t, box, ui.Config{}), ""}
+	c.awaits("/", "80 lost: &lt;b&gt;trimmed", `href="/parked?id=`, "includes 1 notice of a loss")
+	for _, path := range []string{"/parked?state=scheduled", "/parked/1"} {
+		c.sees(c.get(path), ">loss<", "notice of a loss", ">never<")
+	}
+	id := regexp.MustCompile(`parked\?id=([\w-]+)`).FindStringSubmatch(c.get("/"))[1]
+	c.sees(c.get("/find?id="+id), ">loss<")
 	shop := client{t, uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: uitest.NewBox(t, 2)}, ui.Member{Name: "b", Outbox: box}), ""}
-	shop.sees(shop.lists("/", "b lost, a ok"), "80 lost: &lt;b&gt;trimmed")
+	shop.sees(shop.lists("/", "b lost, a ok"), "80 lost: &lt;b&gt;trimmed", "Scheduled includes 1 notice of a loss")
 }
 
 var foundAt = regexp.MustCompile(`class="two" href="/outboxes/(\w+)/">.*\s*<td class="state"><span class="badge[^>]*>([\w ]+)`)

@@ -96,13 +96,13 @@ func decodeDiscarded(reason string) Decoded {
 func DecodeParked(p *dialect.Parked) {
 	s := dialect.Standing{State: p.State, Reason: p.Reason, Type: p.Type, DueIn: p.DueIn}
 	DecodeStanding(&s)
-	p.State, p.Reason, p.DueIn = s.State, s.Reason, s.DueIn
+	p.State, p.Reason, p.DueIn, p.Loss = s.State, s.Reason, s.DueIn, s.Loss
 }
 
 // DecodeStanding is like [DecodeParked] for a row of any table.
 func DecodeStanding(s *dialect.Standing) {
 	d := Decode(Stored{State: s.State, Reason: s.Reason, Type: s.Type, DueIn: s.DueIn.V})
-	s.State, s.Reason, s.Recovered = d.State, d.Reason, d.Recovered
+	s.State, s.Reason, s.Recovered, s.Loss = d.State, d.Reason, d.Recovered, d.Loss
 	if d.State == dialect.Shelved {
 		s.DueIn = sql.Null[time.Duration]{}
 	}

@@ -41,6 +41,20 @@ func ReadLosses(ctx context.Context, o *outbox.Outbox, counts outbox.Stats) ([]L
 	return losses, err
 }
 
+// Notices says how many of the scheduled messages are notices of losses. It is empty if none is.
+func (c Consumer) Notices() string {
+	switch n := len(c.Losses); n {
+	case 0:
+		return ""
+	case 1:
+		return "includes 1 notice of a loss"
+	case MostLosses:
+		return fmt.Sprintf("includes %d or more notices of losses", n)
+	default:
+		return fmt.Sprintf("includes %d notices of losses", n)
+	}
+}
+
 // Text describes the loss. A command in its reason is for the producers. So Text drops the
 // backquotes, which would get the consumer's flags added to that command.
 func (l Loss) Text() string {

@@ -110,14 +110,18 @@ type foundMessage struct {
 	// EarlierFailure is the last error of a message that was eventually published.
 	EarlierFailure string `json:"earlier_failure"`
 	Recovered      bool   `json:"recovered"`
+	Loss           bool   `json:"loss,omitempty"`
 	content
 
 	id       uuid.UUID
 	standing outbox.Standing
 }
 
-// reasonText returns the reason for a table. The mark of a recovery stands here, because scripts compare the state.
+// reasonText returns the reason for a table. The marks of a loss and a recovery stand here, because scripts compare the state.
 func (m *foundMessage) reasonText() string {
+	if m.Loss {
+		return lossText(m.Headers)
+	}
 	if m.Recovered {
 		return strings.TrimSpace("(recovered) " + m.Reason)
 	}
@@ -289,7 +293,7 @@ func foundRows(ctx context.Context, p *cli.Process, o *database.Opened, found []
 		row := []string{
 			m.ID, outcomes.Word(ctx, m.id, m.State), cli.Age(m.standing.Since), cli.Age(m.standing.Age),
 			short(keyText(m.standing.Key), 40), short(m.Topic, 40), short(m.Type, 40),
-			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn), short(cmp.Or(m.reasonText(), "-"), 80), short(m.headerText(), 80),
+			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn, m.Loss), short(cmp.Or(m.reasonText(), "-"), 80), short(m.headerText(), 80),
 		}
 		if payload {
 			row = append(row, short(m.payloadText(), 80))
@@ -319,7 +323,7 @@ func lookUp(ctx context.Context, o *database.Opened, id uuid.UUID, payload bool)
 func foundOf(id uuid.UUID, m outbox.Standing, c content) foundMessage {
 	found := foundMessage{
 		ID: id.String(), State: m.State, SinceSeconds: m.Since.Seconds(), AgeSeconds: m.Age.Seconds(), Topic: m.Topic, Type: m.Type,
-		Lane: m.Lane, Seq: m.Seq, Attempts: m.Attempts, Replay: m.Replay, Reason: m.Reason, Recovered: m.Recovered,
+		Lane: m.Lane, Seq: m.Seq, Attempts: m.Attempts, Replay: m.Replay, Reason: m.Reason, Recovered: m.Recovered, Loss: m.Loss,
 		Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: c, id: id, standing: m,
 	}
 	if m.State == outbox.Published {

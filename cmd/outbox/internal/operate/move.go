@@ -283,6 +283,10 @@ func (r *moveRun) print(p *cli.Process, report move.Report) error {
 	if report.Forwarded > 0 {
 		rows = append(rows, row("forwarded", report.Forwarded))
 	}
+	if report.Losses > 0 {
+		rows = append(rows, row("losses", report.Losses))
+		p.Tell("scheduled includes the notices of losses; status and health report them on the target once a receiver has run there\n")
+	}
 	if report.Collided > 0 {
 		p.Tell("forwarded messages that are dead because their id was already waiting: %d; see `outbox parked` on the target\n", report.Collided)
 	}

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -14,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -103,6 +105,7 @@ type parkedMessage struct {
 	CreatedAt    time.Time `json:"created_at"`
 	ParkedAt     time.Time `json:"parked_at"`
 	Reason       string    `json:"reason"`
+	Loss         bool      `json:"loss,omitempty"`
 	content
 }
 
@@ -118,7 +121,8 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 		list = list[:limit]
 		next = &list[limit-1].Pos
 	}
-	result := map[string]any{"messages": forJSON(list, payload), "next_after": next}
+	messages := forJSON(list, payload)
+	result := map[string]any{"messages": messages, "next_after": next}
 	if namesReady {
 		result["notes"] = tell(p, o, []string{readyNote})
 	}
@@ -130,10 +134,13 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 		}
 	}
 	short := cli.ClipFor(p.Stdout)
-	for _, m := range list {
+	for i, m := range list {
+		if m.Loss {
+			m.Reason = lossText(messages[i].Headers)
+		}
 		r.Rows = append(r.Rows, []string{
 			fmt.Sprint(m.Pos), uuid.UUID(m.ID).String(), m.State, short(keyText(m.Key), 40), short(m.Topic, 40), short(m.Type, 40),
-			fmt.Sprint(m.Attempts), dueText(m.DueIn), m.ParkedAt.UTC().Format(time.RFC3339), short(m.Reason, 80),
+			fmt.Sprint(m.Attempts), dueText(m.DueIn, m.Loss), m.ParkedAt.UTC().Format(time.RFC3339), short(m.Reason, 80),
 		})
 	}
 	if len(list) == 0 && after == 0 && len(f.States) == 0 && !f.IsEmpty() {
@@ -164,11 +171,18 @@ func keyText(key sql.Null[string]) string {
 	return key.V
 }
 
+// lossText returns the reason to print for the notice of a loss.
+func lossText(headers map[string]string) string {
+	return strings.TrimSpace("(notice of a loss) " + headers[frozen.ReasonHeader])
+}
+
 // dueText formats a due time for a table. A dash means none.
-func dueText(in sql.Null[time.Duration]) string {
+func dueText(in sql.Null[time.Duration], loss bool) string {
 	switch {
 	case !in.Valid:
 		return "-"
+	case loss:
+		return "never"
 	case in.V <= 0:
 		return "now"
 	}
@@ -200,7 +214,7 @@ func forJSON(list []outbox.Parked, payload bool) []parkedMessage {
 		all[i] = parkedMessage{
 			Pos: m.Pos, ID: uuid.UUID(m.ID).String(), State: m.State, Topic: m.Topic, Type: m.Type, Lane: m.Lane, Seq: m.Seq,
 			Revision: m.Revision, Attempts: m.Attempts, Blocking: m.Blocking, CreatedAt: m.CreatedAt, ParkedAt: m.ParkedAt, Reason: m.Reason,
-			Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: contentOf(c),
+			Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), Loss: m.Loss, content: contentOf(c),
 		}
 	}
 	return all

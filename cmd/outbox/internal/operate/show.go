@@ -98,7 +98,7 @@ func (m *foundMessage) details(state string) [][]string {
 		{"replays", fmt.Sprint(m.Replay)},
 	}
 	if m.standing.DueIn.Valid {
-		rows = append(rows, []string{"due in", dueText(m.standing.DueIn)})
+		rows = append(rows, []string{"due in", dueText(m.standing.DueIn, m.Loss)})
 	}
 	for _, row := range [][]string{{"reason", m.reasonText()}, {"earlier failure", m.EarlierFailure}, {"malformed headers", m.RawHeaders}} {
 		if row[1] != "" {

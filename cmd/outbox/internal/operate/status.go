@@ -279,12 +279,16 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	if age := s.waits.Oldest().Age; age > waits.Oldest().Age {
 		oldest += "; because of a pause or a pace, " + cli.Age(age)
 	}
+	scheduled := s.text(r.Scheduled)
+	if notices := consumer.Notices(); notices != "" {
+		scheduled += " (" + notices + ")"
+	}
 	rows := [][]string{
 		{"server", r.Server},
 		{"schema", fmt.Sprintf("version %d, prefix %s, %d lanes, in %s", r.SchemaVersion, r.Prefix, r.Lanes, schemaName(r.Schema))},
 		{"ready", s.text(r.Ready)},
 		{"oldest waits", oldest},
-		{"scheduled", s.text(r.Scheduled)},
+		{"scheduled", scheduled},
 		{"retry", s.text(r.Retry)},
 		{"shelved", s.text(r.Shelved)},
 		{"held", s.text(r.Held)},
@@ -346,7 +350,7 @@ func (r *statusReport) cells(s counted, c statusreport.Consumer, controls status
 		notes = append(notes, cli.Printable(c.Stall))
 	}
 	if len(c.Losses) > 0 {
-		notes = append(notes, cli.Printable(c.Losses[0].Text()))
+		notes = append(notes, cli.Printable(c.Losses[0].Text()), "scheduled "+c.Notices())
 	}
 	note := cmp.Or(strings.Join(notes, "; "), "-")
 	return []string{s.text(r.Ready), cli.Age(s.waits.Oldest().Age), s.text(r.Scheduled), s.text(r.Retry), s.text(r.Held), s.text(r.Dead), relays, note}
