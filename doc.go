@@ -79,7 +79,9 @@ package outbox
 //   - wake.go wakes relays after a commit.
 //   - look.go counts, lists and finds messages.
 //   - filter.go validates a filter, and converts it for internal/selection.
-//   - repair.go requeues, discards and edits messages, and replay.go replays them. internal/selection decides which.
+//   - repair.go requeues and discards messages, and replay.go replays them or undoes a discard. Both yield the type in
+//     selection.go, and internal/selection decides what it holds.
+//   - edit.go selects edits, and editor.go checks and makes each.
 //   - purge.go removes old messages, and erases a key.
 //   - control.go sets pauses, rate limits and TTLs, and awaits the relays. internal/control stores them.
 //   - consumers.go shows receivers, moves their positions, and takes over their outbox.

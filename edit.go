@@ -167,9 +167,8 @@ func (l *editList) add(ctx context.Context, e Edit) error {
 	if err != nil {
 		return err
 	}
-	old := *plan.Old
-	frozen.DecodeParked(&old)
-	l.states[old.State]++
+	old := plan.Old
+	l.states[plan.state()]++
 	switch {
 	case old.Replay > 0:
 		l.replayed++

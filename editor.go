@@ -38,6 +38,11 @@ type editPlan struct {
 	rest selection.Rest
 }
 
+// state returns the message's state as operators see it.
+func (p *editPlan) state() string {
+	return frozen.Decode(frozen.Stored{State: p.Old.State, DueIn: p.Old.DueIn.V}).State
+}
+
 // apply makes an edit and records it. It returns 1 if the payload has changed, even with an error.
 func (ed *editor) apply(ctx context.Context, p *Operator, e Edit) (int, error) {
 	o := ed.o
@@ -49,7 +54,7 @@ func (ed *editor) apply(ctx context.Context, p *Operator, e Edit) (int, error) {
 	return p.record(ctx, ActionEdit, flags, func() (int, error) {
 		err := batchsize.Insist(ctx, o.engine.Dialect, func() error { return o.engine.Edit(ctx, o.db, &plan.Edit) })
 		if errors.Is(err, optional.ErrChanged) {
-			return 0, wrongState(justChanged)
+			return 0, wrongState("is not " + plan.state() + " any more, or " + justChanged)
 		}
 		if err != nil {
 			return 0, o.wrap(ActionEdit, err)
@@ -76,13 +81,6 @@ func (ed *editor) plan(ctx context.Context, e Edit) (*editPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	headers, err := editedHeaders(old)
-	if err != nil {
-		return nil, err
-	}
-	if err := o.checkNewPayload(e, old); err != nil {
-		return nil, err
-	}
 	rest, err := o.source().RestOf(ctx, old)
 	switch {
 	case err != nil:
@@ -99,6 +97,13 @@ func (ed *editor) plan(ctx context.Context, e Edit) (*editPlan, error) {
 		}
 		ed.confirmed = rest.Stamp
 		return ed.plan(ctx, e) // a call may have ended meanwhile
+	}
+	headers, err := editedHeaders(old)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.checkNewPayload(e, old); err != nil {
+		return nil, err
 	}
 	return &editPlan{optional.Edit{Old: old, Headers: headers, Payload: e.Payload}, rest}, nil
 }

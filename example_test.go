@@ -271,6 +271,29 @@ func ExampleOperator_Apply() {
 	// discarded: 2
 }
 
+// An undo leaves out a message once a newer one of its key has been delivered.
+func ExampleOutbox_SelectUndo() {
+	ctx := context.Background()
+	o := shop(ctx)
+	place(ctx, o, "order-1", "order-2")
+	if _, err := o.Discard(ctx, outbox.Filter{States: []string{outbox.Ready}}, 0); err != nil {
+		log.Fatal(err)
+	}
+	place(ctx, o, "order-1")
+	deliver(ctx, o, func(relay.Message) error { return nil })
+
+	selection, err := o.SelectUndo(ctx, outbox.Filter{Topic: "orders"}, outbox.UndoOptions{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer selection.Close()
+	fmt.Println("can return:", selection.Len())
+	fmt.Println("keys that have gone on:", selection.Order().OvertakenKeys)
+	// Output:
+	// can return: 1
+	// keys that have gone on: 1
+}
+
 // RequeueEdited corrects the payload of a dead message, and tries it again.
 func ExampleOperator_RequeueEdited() {
 	ctx := context.Background()

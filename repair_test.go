@@ -2,10 +2,9 @@ package outbox_test
 
 import (
 	"context"
-	"crypto/sha256"
 	"database/sql"
 	"errors"
-	"runtime"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -285,19 +284,13 @@ func TestSelectionTakesLittleMemory(t *testing.T) {
 	long.Nightly(t, "writes 200,000 messages")
 	const dead = 200_000
 	o := withDead(t, dead)
-	heap := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
-	before := heap()
+	before := liveHeap()
 	s, err := o.SelectDiscard(t.Context(), outbox.Filter{All: true}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if grown := heap() - before; s.Len() != dead || grown > 4<<20 {
+	if grown := liveHeap() - before; s.Len() != dead || grown > 4<<20 {
 		t.Errorf("a selection of %d messages takes %d bytes, want %d in at most 4 MiB", s.Len(), grown, dead)
 	}
 }
@@ -358,110 +351,30 @@ func TestDiscardKeepsOrderForOtherEngines(t *testing.T) {
 	}
 }
 
-// withBadPayload returns an outbox with one dead message, whose payload is "EURO", after a further statement.
-func withBadPayload(t *testing.T, statement string) (*outbox.Outbox, uuid.UUID) {
-	t.Helper()
-	o := migrated(t, outbox.Config{Limits: outbox.Limits{Payload: 20, Headers: 10}})
-	ids, err := enqueue(t, o, outbox.Message{Topic: "t", Type: "t", Payload: []byte(`"EURO"`), Headers: map[string]string{"a": "b"}, Delay: 1})
+func TestUndoChecksAnyNumberOfKeys(t *testing.T) {
+	long.Nightly(t, "writes 150,000 messages")
+	const keys, overtaken = 120_000, 30_000
+	o := migrated(t, outbox.Config{Lanes: 1})
+	const insert = `INSERT INTO outbox_done (lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, replay, attempts, outcome, done_at)
+		WITH RECURSIVE k (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM k WHERE n < %d)
+		SELECT 0, %d + n, randomblob(16), 't', n, n - 1000, 't', '', '{}', 1, 0, 0, '%s', n FROM k`
+	exec(t, o, fmt.Sprintf(insert, keys, 0, outbox.Discarded))
+	exec(t, o, fmt.Sprintf(insert, overtaken, keys, outbox.Published))
+	f := outbox.Filter{States: []string{outbox.Discarded}}
+	undo, err := o.SelectUndo(t.Context(), f, outbox.UndoOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = o.DB().ExecContext(t.Context(), `UPDATE outbox_parked SET state = 'dead', seq = 1, available_at = NULL;`+statement)
+	defer undo.Close()
+	if undo.Len() != keys-overtaken || undo.Order() != (outbox.Order{OvertakenKeys: overtaken}) {
+		t.Errorf("the undo has %d messages and %+v", undo.Len(), undo.Order())
+	}
+	replay, err := o.SelectReplay(t.Context(), f, outbox.ReplayOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return o, ids[0]
-}
-
-func requeueEdited(t *testing.T, o *outbox.Outbox, why string, e outbox.Edit) error {
-	t.Helper()
-	operator, err := o.As("ann", why)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return operator.RequeueEdited(t.Context(), e)
-}
-
-const setParked = `UPDATE outbox_parked SET `
-
-func TestEditAccepts(t *testing.T) {
-	const once = `{"a":"b","outboxedited":"1"}` // more than Limits.Headers
-	for _, c := range []struct{ statement, payload, headers string }{
-		{"", strings.Repeat("1", 20), once},
-		{setParked + `content_type = 'text/plain'`, "EUR", once},
-		{setParked + `payload = x'ff'`, "\xfe", once},
-		{setParked + `payload = NULL`, "1", once},
-		{setParked + `headers = 'null'`, "1", `{"outboxedited":"1"}`},
-		{setParked + `headers = '{"outboxedited":"9"}'`, "1", `{"outboxedited":"10"}`},
-	} {
-		o, id := withBadPayload(t, c.statement)
-		err := requeueEdited(t, o, "typo", outbox.Edit{ID: id, Payload: []byte(c.payload)})
-		got, _, _ := o.Content(t.Context(), id, true)
-		if err != nil || string(got.Payload) != c.payload || got.Headers != c.headers {
-			t.Errorf("%q: got %q with %s and the error %v", c, got.Payload, got.Headers, err)
-		}
-	}
-}
-
-func TestEditRefuses(t *testing.T) {
-	shown := sha256.Sum256([]byte(`"EURO"`))
-	for _, c := range []struct {
-		statement, payload string
-		kind               error
-		says               string
-	}{
-		{"", "", outbox.ErrInvalid, "is empty"},
-		{"", `"EURO"`, outbox.ErrInvalid, "the same"},
-		{"", strings.Repeat("1", 21), outbox.ErrInvalid, "the limit is 20"},
-		{"", "{\n\"ä\":1,}", outbox.ErrInvalid, "line 2, column 7"},
-		{"", "\"\xe4\"", outbox.ErrInvalid, "UTF-8"},
-		{setParked + `content_type = 'application/a+json; v=1'`, " ", outbox.ErrInvalid, "must be JSON"},
-		{setParked + `payload = x'32'`, "1", outbox.ErrInvalid, "since it was shown"},
-		{setParked + `headers = 'erased'`, "1", outbox.ErrInvalid, "erased"},
-		{setParked + `headers = '{"a":1}'`, "1", outbox.ErrInvalid, "headers"},
-		{setParked + `type = 'outbox.undecodable'`, "1", outbox.ErrInvalid, "decoded"},
-		{setParked + `type = 'outbox.lost', headers = '{"outbox-reason":"x"}'`, "1", outbox.ErrInvalid, "loss"},
-		{`INSERT INTO outbox_parked (lane, seq, id, topic, type, state) SELECT lane, 2, id, topic, type, state FROM outbox_parked`, "1", outbox.ErrInvalid, "several"},
-		{setParked + `state = 'retry', available_at = 1`, "1", outbox.ErrNotDead, "not dead"},
-		{`DELETE FROM outbox_parked`, "1", outbox.ErrNotDead, "does not exist"},
-	} {
-		o, id := withBadPayload(t, c.statement)
-		edit := outbox.Edit{ID: id, Payload: []byte(c.payload), OldSHA256: shown[:]}
-		for _, err := range []error{o.CheckEdit(t.Context(), edit), requeueEdited(t, o, "typo", edit)} {
-			if !errors.Is(err, c.kind) || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("%+v: got %v", c, err)
-			}
-		}
-	}
-}
-
-func TestEditNeedsAReasonAndAnEditor(t *testing.T) {
-	o, id := withBadPayload(t, "")
-	edit := outbox.Edit{ID: id, Payload: []byte("1")}
-	if err := requeueEdited(t, o, " ", edit); !errors.Is(err, outbox.ErrInvalid) {
-		t.Errorf("without a reason: got %v", err)
-	}
-	basic, err := outbox.New(o.DB(), plain{o.Dialect()}, outbox.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := requeueEdited(t, basic, "typo", edit); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("on another engine: got %v", err)
-	}
-}
-
-func TestFailedEditKeepsThePayload(t *testing.T) {
-	for trigger, says := range map[string]string{
-		`UPDATE OF payload ON outbox_parked BEGIN SELECT RAISE(IGNORE)`:                   "did not store",
-		`UPDATE OF state ON outbox_parked BEGIN SELECT RAISE(IGNORE)`:                     "cannot be requeued",
-		`INSERT ON outbox_audit BEGIN SELECT RAISE(ABORT, 'full')`:                        "audit cannot be written",
-		`INSERT ON outbox_audit BEGIN ` + setParked + `state = 'retry', available_at = 1`: "not dead",
-	} {
-		o, id := withBadPayload(t, `CREATE TRIGGER fault BEFORE `+trigger+`; END`)
-		err := requeueEdited(t, o, "typo", outbox.Edit{ID: id, Payload: []byte("1")})
-		got, _, _ := o.Content(t.Context(), id, true)
-		if err == nil || !strings.Contains(err.Error(), says) || string(got.Payload) != `"EURO"` {
-			t.Errorf("%s: got the payload %q and the error %v", trigger, got.Payload, err)
-		}
+	defer replay.Close()
+	if replay.Len() != keys || !replay.Order().Incomplete {
+		t.Errorf("the replay has %d messages and %+v", replay.Len(), replay.Order())
 	}
 }

@@ -13,6 +13,7 @@ debian_packages=(
 	iptables        # for Docker's networks
 	gcc libc6-dev   # for -race
 	fish zsh        # for the completion's tests
+	jq              # for the runbook's
 	make
 	mandoc          # for the manual page's
 	mariadb-client  # for the backups' tests
@@ -26,7 +27,7 @@ debian_packages=(
 )
 
 # What no step may skip. Each step adds its servers.
-export OUTBOX_REQUIRE=sqlite,artemis,dump-tools,fish,mandoc,moto,promtool,redis-8,redis-server,routines,systemd-analyze,zsh
+export OUTBOX_REQUIRE=sqlite,artemis,dump-tools,fish,jq,mandoc,moto,promtool,redis-8,redis-server,routines,systemd-analyze,zsh
 
 tmp=$(mktemp -d)
 

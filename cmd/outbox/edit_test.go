@@ -21,7 +21,7 @@ func TestEditAndRetry(t *testing.T) {
 	s.Says(cli.ExitOK, "audit", "nothing is in the audit")
 	out += s.Says(cli.ExitOK, edit+" --by ann --json", `"requeued": 1`, oldHash, newHash)
 	out += s.Says(cli.ExitOK, "audit", "ann", "edit", "typo", refusedID, oldHash, newHash)
-	out += s.Says(cli.ExitFailed, edit, "not dead", "outbox find")
+	out += s.Says(cli.ExitFailed, edit, "not dead", "outbox pause")
 	hides(t, out, "private")
 	hides(t, out, "corrected")
 
@@ -36,7 +36,7 @@ func TestEditAndRetry(t *testing.T) {
 func TestEditRefusesMistakes(t *testing.T) {
 	s := customerHistory(t)
 	file := cmdtest.File(t, "123")
-	for _, more := range []string{"--id " + sentID, "--topic orders", "--state dead", "--all", "--limit 1", "--reason=", "--payload-file -"} {
+	for _, more := range []string{"--id " + sentID, "--topic orders", "--state dead", "--all", "--limit 1", "--payload-file -"} {
 		s.Says(cli.ExitUsage, editRefused+file+" "+more, "payload-file")
 	}
 	s.Says(cli.ExitUsage, "requeue --all --reason typo --payload-file "+file, "--id once")

@@ -20,7 +20,7 @@ func Selector(t dialect.Tables) (flags string) {
 
 var (
 	// suggestion matches a command between backquotes that works on one outbox.
-	suggestion = regexp.MustCompile("`outbox (migrate|status|health|parked|find|show|requeue|discard|replay|erase|purge|pause|resume|pace|expire|positions|skip|reread|schema|move)\\b[^`]*`")
+	suggestion = regexp.MustCompile("`outbox (migrate|status|health|parked|find|show|requeue|edit|discard|undo|replay|erase|purge|pause|resume|pace|expire|positions|skip|reread|schema|move)\\b[^`]*`")
 	// selector matches what [Selector] adds to a suggestion.
 	selector = regexp.MustCompile("( --(schema|prefix) ('[^']*'|[^ '`]|\\\\')+)+`$")
 )

@@ -3,10 +3,14 @@ package command
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -19,11 +23,12 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// TestRunbookIncident gives the runbook's commands to a shell. It fills in only the time, ID and KEY, and does what
+// TestRunbookIncident gives the runbook's commands to a shell. It fills in only the time and ID, and does what
 // the text between the commands asks for.
 func TestRunbookIncident(t *testing.T) {
 	t.Parallel()
@@ -58,7 +63,7 @@ func TestRunbookIncident(t *testing.T) {
 
 	shop.send("bob", "taken", -5, 0)
 	shop.send("bob", "reminder", 0, 24*time.Hour)
-	shop.send("bob", "taken", 6, 72*time.Hour)
+	shop.send("bob", "taken", -6, 72*time.Hour)
 	shop.send("right", "taken", 7, 0)
 	shop.send("right", "refunded", 8, 0)
 	shop.send("right", "taken", 9, 0)
@@ -66,24 +71,15 @@ func TestRunbookIncident(t *testing.T) {
 	shop.do("UPDATE outbox_parked SET available_at = available_at - ? WHERE state = 'scheduled'", (24 * time.Hour).Microseconds())
 	await.True(t, "two messages come due during the pause", func() bool { return shop.Status("scheduled") == 2 })
 
-	shows(t, book.follow(shop, ""), "4 messages would be discarded", "4 messages discarded")
+	shop.Says(0, "discard --key right --type payment.taken --state unscheduled", "2 messages discarded")
 	shop.send("right", "taken", 11, 0) // from the fixed code
-	shows(t, book.follow(shop, ""), "2 messages would be replayed", "2 messages replayed")
-	cmdtest.WriteFile(t, filepath.Join(book.dir, "corrected.jsonl"), `{"topic":"payments","key":"bob","type":"payment.taken","data":5}
-		{"topic":"payments","key":"ann","type":"payment.taken","data":10}`)
+	shows(t, book.follow(shop, ""), "2 messages would be recovered", "2 messages recovered")
+	shop.awaitRow("the shelving", "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM outbox WHERE key <> 'busy')")
+	shows(t, book.follow(shop, ""), "3 messages would be edited: 1 scheduled, 2 shelved", "3 messages edited")
 	book.follow(shop, "")
 	await.True(t, "nothing is shelved", func() bool { return shop.Status("shelved") == 0 })
 	book.follow(shop, "")
-
-	repair := book.blocks
-	for _, id := range wrong {
-		book.blocks = repair
-		await.True(t, "the next dead message", func() bool { return billing.Status("dead") == 1 })
-		shows(t, book.follow(billing, id), id)
-		file := filepath.Join(book.dir, "payload.json")
-		cmdtest.WriteFile(t, file, strings.TrimPrefix(cmdtest.ReadFile(t, file), "-"))
-		book.follow(billing, id)
-	}
+	shows(t, book.follow(billing, ""), "2 messages edited")
 	if len(book.blocks) > 0 {
 		t.Errorf("the test does not follow these commands: %q", book.blocks)
 	}
@@ -98,7 +94,7 @@ func TestRunbookIncident(t *testing.T) {
 	}
 	want := map[string]string{
 		"ann":   "taken 1, taken 3, taken 4, taken 10",
-		"bob":   "reminder 0, taken 5",
+		"bob":   "taken 5, reminder 0",
 		"old":   "taken 2",
 		"right": "taken 7, refunded 8, taken 9, taken 11",
 		"busy":  refunds,
@@ -113,9 +109,67 @@ func TestRunbookIncident(t *testing.T) {
 		t.Errorf("the mailer has\n%q, want\n%q", got, want)
 	}
 	shop.Says(0, "parked", "scheduled ann payments payment.reminder 0 1d2", "scheduled bob payments payment.taken 0 1d2")
+	shop.Says(0, "parked --key bob --json --payload", `"cents": 6`)
 	billing.Says(0, "find --key old", "handled")
 	billing.Says(0, "show "+wrong[0], "state handled")
 	billing.Says(0, "find --json "+last, `"state": "published"`)
+}
+
+// TestRunbookWithoutPause follows an operator who forgets to pause. Each payment overwrites its key's total, so one
+// that comes late leaves a wrong total.
+func TestRunbookWithoutPause(t *testing.T) {
+	t.Parallel()
+	var totals sync.Map
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var event struct {
+			Subject string
+			Data    payment
+		}
+		err := json.NewDecoder(r.Body).Decode(&event)
+		switch {
+		case err == nil && event.Data.Cents > 0:
+			totals.Store(event.Subject, event.Data.Cents)
+		case event.Subject == "retried":
+			w.WriteHeader(http.StatusInternalServerError)
+		default:
+			w.WriteHeader(http.StatusUnprocessableEntity)
+		}
+	}))
+	t.Cleanup(endpoint.Close)
+	shop := newSite(t, "outbox")
+	book := readRunbook(t)
+	book.deploy = time.Now().Add(-time.Minute)
+	id := shop.send("alone", "taken", -1, 0)
+	for _, key := range []string{"retried", "dead", "discarded"} {
+		shop.send(key, "taken", -1, 0)
+		shop.send(key, "taken", 2, 0)
+	}
+	shop.Go("relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--retry-min", "1h", "--retry-max", "1h")
+	await.True(t, "the refusals", func() bool { return shop.Status("dead") == 3 && shop.Status("held") == 3 })
+	shop.awaitRow("the relay's first confirmation", "SELECT 1 FROM outbox_control WHERE kind = 'relay'")
+
+	hasty := *book
+	hasty.blocks = book.blocks[2:]
+	out, err := hasty.try(shop, "")
+	if err == nil {
+		t.Fatal("the correction passed without a pause")
+	}
+	shows(t, out, "nothing is changed", "outbox pause --topic payments --wait")
+	shop.Says(0, "discard --key discarded", "releases 1 newer message")
+	shop.Says(0, "discard --key alone")
+	shop.awaitRow("the released message", "SELECT 1 FROM outbox_done WHERE outcome = 'published'")
+
+	book.follow(shop, id)
+	shows(t, book.follow(shop, ""), "gone on in 1 key", "1 message recovered")
+	shows(t, book.follow(shop, ""), "3 messages edited")
+	book.follow(shop, "")
+	shop.Says(0, "requeue --key retried --state retry")
+	shop.awaitIdle()
+	for key, want := range map[string]int{"alone": 1, "retried": 2, "dead": 2, "discarded": 2} {
+		if got, _ := totals.Load(key); got != want {
+			t.Errorf("the total of %s is %v, want %d", key, got, want)
+		}
+	}
 }
 
 func shows(t *testing.T, text string, want ...string) {
@@ -135,30 +189,36 @@ type runbook struct {
 }
 
 func readRunbook(t *testing.T) *runbook {
+	long.Program(t, "jq")
 	_, text, _ := strings.Cut(cmdtest.ReadFile(t, "../../docs/runbook.md"), "\n## An incident\n")
 	text, _, _ = strings.Cut(text, "\n## ")
 	return &runbook{blocks: regexp.MustCompile(`(?m)(^    .+\n)+`).FindAllString(text, -1), dir: t.TempDir()}
 }
 
-// follow runs the next block on the database of s, and returns its standard output.
+// follow runs the next block on the database of s, and returns its output.
 func (b *runbook) follow(s *site, id string) string {
+	s.T.Helper()
+	out, err := b.try(s, id)
+	s.must(err)
+	return out
+}
+
+// try is like follow, for a block that may fail.
+func (b *runbook) try(s *site, id string) (string, error) {
 	t := s.T
 	t.Helper()
 	deploy := b.deploy.UTC().Format("2006-01-02 15:04:05.999999-07")
-	script := strings.NewReplacer("2030-01-31 15:04:05+00", deploy, " ID", " "+id, " KEY", " right").Replace(b.blocks[0])
+	script := strings.NewReplacer("2030-01-31 15:04:05+00", deploy, " ID", " "+id).Replace(b.blocks[0])
 	b.blocks = b.blocks[1:]
-	var notes strings.Builder
 	sh := exec.CommandContext(t.Context(), "sh", "-euc", script)
 	sh.Dir = b.dir
-	sh.Env = []string{"PATH=" + filepath.Dir(cmdtest.Executable), "OUTBOX_DSN=" + s.Env["OUTBOX_DSN"], "deploy=" + deploy}
-	sh.Stderr = &notes
-	out, err := sh.Output()
-	t.Logf("\n%s%s%s", script, &notes, out)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(out)
+	sh.Env = []string{"PATH=" + filepath.Dir(cmdtest.Executable) + ":" + os.Getenv("PATH"), "OUTBOX_DSN=" + s.Env["OUTBOX_DSN"], "deploy=" + deploy}
+	out, err := sh.CombinedOutput()
+	t.Logf("\n%s%s", script, out)
+	return string(out), err
 }
+
+type payment struct{ Cents int }
 
 // A site is a producer or a consumer with a database of its own.
 type site struct {
@@ -193,7 +253,7 @@ func (s *site) do(statement string, args ...any) {
 
 // send enqueues a message, and returns its id.
 func (s *site) send(key, kind string, cents int, delay time.Duration) string {
-	line := fmt.Sprintf(`{"topic":"payments","key":%q,"type":"payment.%s","data":%d,"available_in":%q}`, key, kind, cents, delay)
+	line := fmt.Sprintf(`{"topic":"payments","key":%q,"type":"payment.%s","data":{"cents":%d},"available_in":%q}`, key, kind, cents, delay)
 	r := s.Run(strings.NewReader(line), "enqueue", "--print-ids")
 	if r.Code != 0 && s.T.Context().Err() == nil {
 		s.T.Errorf("enqueue: %v", r)
@@ -235,8 +295,8 @@ func (s *site) consume(broker string, entry func(kind string, cents int) (string
 	s.must(err)
 	c.Ignore("payment.noted")
 	for _, kind := range []string{"taken", "refunded", "reminder"} {
-		consumer.Handle(c, outbox.Event[int]{Topic: "payments", Type: "payment." + kind}, func(ctx context.Context, tx *sql.Tx, cents int) error {
-			text, err := entry(kind, cents)
+		consumer.Handle(c, outbox.Event[payment]{Topic: "payments", Type: "payment." + kind}, func(ctx context.Context, tx *sql.Tx, p payment) error {
+			text, err := entry(kind, p.Cents)
 			if err != nil {
 				return err
 			}

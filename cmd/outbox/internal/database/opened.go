@@ -77,6 +77,9 @@ func (o *Opened) Flags() string {
 // Address completes the commands that text suggests, so that they work on o.
 func (o *Opened) Address(text string) string { return shellword.Address(text, o.Flags()) }
 
+// AddressError is like Address for an error's text.
+func (o *Opened) AddressError(err error) error { return shellword.AddressError(err, o.Flags()) }
+
 // Failed describes an error of the store.
 func (o *Opened) Failed(op string, err error) error {
 	return &outbox.Error{Op: op, Engine: o.Dialect().Name(), Class: o.Dialect().Classify(err), Err: err}

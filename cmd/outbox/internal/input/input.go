@@ -1,4 +1,4 @@
-// Package input reads the JSON messages of outbox enqueue, and the payload of outbox requeue.
+// Package input reads the JSON messages of outbox enqueue, and the listings and payloads of outbox edit.
 package input
 
 import (

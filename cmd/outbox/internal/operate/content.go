@@ -2,9 +2,11 @@ package operate
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -22,6 +24,8 @@ type content struct {
 	RawHeaders   string `json:"raw_headers,omitempty"`
 	PayloadBytes int64  `json:"payload_bytes"`
 	Erased       bool   `json:"erased,omitempty"`
+	// PayloadSHA256 comes with the payload. It tells outbox edit what was listed.
+	PayloadSHA256 string `json:"payload_sha256,omitempty"`
 	// DataBase64 is the exact payload. Data repeats it, indented, if it is JSON.
 	DataBase64 []byte          `json:"data_base64,omitzero"`
 	Data       json.RawMessage `json:"data,omitempty"`
@@ -36,6 +40,9 @@ func contentOf(c outbox.Content) content {
 		if err != nil || out.Headers == nil {
 			out.Headers, out.RawHeaders = map[string]string{}, c.Headers
 		}
+	}
+	if c.Payload != nil {
+		out.PayloadSHA256 = fmt.Sprintf("%x", sha256.Sum256(c.Payload))
 	}
 	if readableJSON(c.Payload) {
 		out.Data = c.Payload

@@ -1,191 +1,140 @@
 package operate
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
-	"os"
-	"strings"
-	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/media"
 )
 
-// editHelp is the part of requeue's help that explains --payload-file.
-const editHelp = `
+// Edit is the command outbox edit.
+var Edit = cli.Command{
+	Name: "edit", Summary: "correct the payloads of waiting messages, in their place",
+	Keywords: "correct fix patch amend rewrite bulk",
+	Help: `
+Replaces payloads. Each message keeps its id and its place in its key. It must be
+dead, scheduled or paused, or held behind a dead or paused one. A dead message is then
+requeued, and any other keeps its state and its time. For a retry, pause first.
 
-With --payload-file, --id and --reason, it first replaces one dead message's payload.
-The old payload is lost, so save it with outbox show --raw. The receiver gets the
-header outboxedited, and the audit has the hashes of both payloads.`
+The command reads the output of outbox parked --json --payload from standard input, or
+from --file. Change data, or data_base64 if the payload is not JSON. It checks all
+messages before it changes any. A second run with the same input does no harm. For one
+message, you can give --id and --payload-file instead.
 
-// editFlags holds the flags with which requeue replaces a payload.
-type editFlags struct {
-	given      bool
-	file       string
-	maxPayload int
-}
-
-func (e *editFlags) flags(fs *flag.FlagSet) {
-	fs.Func("payload-file", "replace the dead message's payload with this `file`; - is standard input", func(file string) error {
-		if file == "" || e.given {
-			return errors.New("name one file, or - for standard input")
+The old payloads are lost, so keep the listing. Receivers get the header outboxedited,
+and the audit has the hashes of both payloads.`,
+	Examples: `
+  outbox parked --topic orders --json --payload --limit 10000 > wrong.json
+  jq '.messages[].data.currency = "EUR"' wrong.json > right.json
+  outbox edit --file right.json --dry-run
+  outbox edit --file right.json --reason 'wrong currency'`,
+	FlagGroups: []cli.FlagGroup{{Title: "Edit flags", Names: "file dry-run id payload-file max-payload"}},
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var f filterFlags
+		var one editFlags
+		r := editRequest{scope: new(scope.Scope)}
+		r.scope.Flags(fs)
+		r.by.flags(fs)
+		one.flags(fs)
+		fs.Func("id", "with --payload-file: the message's `id`", f.addID)
+		file := fs.String("file", "-", "read the corrected listing from this `file`; - is standard input")
+		fs.BoolVar(&r.dryRun, "dry-run", false, "check and count the messages without changing them")
+		fs.BoolVar(&r.asJSON, "json", false, "print a JSON object with the number")
+		return func(ctx context.Context, p *cli.Process) error {
+			r.filter = f.Filter
+			switch {
+			case one.given && cli.Given(fs, "file"):
+				return cli.Usagef("file and payload-file are both set: choose one")
+			case one.given:
+				return one.run(ctx, p, r)
+			case len(f.IDs) > 0:
+				return cli.Usagef("id is for --payload-file: name the new payload's file, or leave --id out")
+			}
+			o, err := one.open(ctx, p, r.scope)
+			if err != nil {
+				return err
+			}
+			defer o.Close()
+			in := openInput(ctx, p.Stdin, *file)
+			defer in.Close() //nolint:errcheck // it is only read
+			return o.AddressError(r.editListing(ctx, p, o, in))
 		}
-		e.given = true
-		e.file = file
-		return nil
-	})
-	cli.NumberFlag(fs, &e.maxPayload, "max-payload", "with --payload-file: the file's maximum size in `bytes` (default 1048576)")
+	},
 }
 
-// An editRequest holds requeue's other flags.
-type editRequest struct {
-	scope          *scope.Scope
-	filter         outbox.Filter
-	limit          int
-	by             actor
-	dryRun, asJSON bool
-}
+// listedSize bounds the JSON of a listed message. It has the payload twice, and indentation can outweigh both.
+func listedSize(payload int) int { return 32*payload + 1<<20 }
 
-func (r *editRequest) check() error {
-	others := r.filter
-	others.IDs = nil
-	switch {
-	case len(r.filter.IDs) != 1:
-		return cli.Usagef("payload-file is for one message: give --id once")
-	case !others.IsEmpty() || r.limit != 0:
-		return cli.Usagef("payload-file is for the dead message with this id: leave out --limit and the other filters")
-	case strings.TrimSpace(r.by.reason) == "" && !r.dryRun:
-		return cli.Usagef("payload-file needs a reason for the audit: give --reason")
-	}
-	return nil
-}
-
-func (e *editFlags) run(ctx context.Context, p *cli.Process, r editRequest) error {
-	if err := r.check(); err != nil {
-		return err
-	}
-	r.scope.Limits.Payload = cmp.Or(e.maxPayload, defaultMaxPayload)
-	o, err := r.scope.Only(ctx, p)
+func (r *editRequest) editListing(ctx context.Context, p *cli.Process, o *database.Opened, in io.Reader) error {
+	p.Progress().Show("reading the listing …")
+	edit, err := r.selectListing(ctx, o, in)
+	p.Progress().Clear()
 	if err != nil {
 		return err
 	}
-	defer o.Close()
-	file, err := e.await(ctx, p.Stdin, r.scope.Limits.Payload)
-	if err != nil {
-		return fmt.Errorf("payload-file: %w", err)
-	}
-	return r.edit(ctx, p, o, file)
-}
-
-// await calls read, and returns early if ctx ends: a pipe or a terminal can block for ever.
-func (e *editFlags) await(ctx context.Context, stdin io.Reader, most int) ([]byte, error) {
-	var file []byte
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		file, err = e.read(stdin, most)
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return file, err
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
-func (e *editFlags) read(in io.Reader, most int) ([]byte, error) {
-	if e.file != "-" {
-		f, err := os.Open(e.file)
-		if err != nil {
-			return nil, err
-		}
-		defer f.Close() //nolint:errcheck // it is only read
-		in = f
-	}
-	file, err := io.ReadAll(io.LimitReader(in, int64(most)+1))
-	if len(file) > most {
-		return nil, fmt.Errorf("it has more than %d bytes: shorten it, or raise --max-payload", most)
-	}
-	return file, err
-}
-
-func (r *editRequest) edit(ctx context.Context, p *cli.Process, o *database.Opened, file []byte) error {
-	id := r.filter.IDs[0]
-	dead, err := o.Parked(ctx, outbox.Filter{IDs: r.filter.IDs, States: []string{outbox.Dead}}, 0, 1)
+	defer edit.selection.Close() //nolint:errcheck // it only removes a temporary file
+	reply, err := edit.run(ctx, p, o)
 	if err != nil {
 		return err
 	}
-	if len(dead) == 0 {
-		return fmt.Errorf("%w, so nothing is changed: %s", outbox.ErrNotDead, o.Address("`outbox find --id "+id.String()+"` shows its state"))
-	}
-	old := &dead[0]
-	payload, err := input.Payload(file, old.ContentType, old.Payload)
-	if err != nil {
-		return err
-	}
-	oldHash := sha256.Sum256(old.Payload)
-	newHash := sha256.Sum256(payload)
-	done, err := r.apply(ctx, o, outbox.Edit{ID: id, Payload: payload, OldSHA256: oldHash[:]})
-	if err != nil {
-		return err
-	}
-	tellSurprises(p, old, file, payload)
 	if r.asJSON {
-		return cli.WriteJSON(p.Stdout, map[string]any{
-			strings.ReplaceAll(done, " ", "_"): 1,
-			"old_sha256":                       hex.EncodeToString(oldHash[:]),
-			"new_sha256":                       hex.EncodeToString(newHash[:]),
-		})
+		return cli.WriteJSON(p.Stdout, reply.JSON)
 	}
-	_, err = fmt.Fprintf(p.Stdout, "1 message %s with a new payload\nold: SHA-256 %x, %d bytes\nnew: SHA-256 %x, %d bytes\n",
-		done, oldHash, len(old.Payload), newHash, len(payload))
+	_, err = io.WriteString(p.Stdout, reply.Text)
 	return err
 }
 
-// apply makes the edit, or only checks it in a dry run. It returns the words for the result.
-func (r *editRequest) apply(ctx context.Context, o *database.Opened, edit outbox.Edit) (string, error) {
-	if r.dryRun {
-		return "would be requeued", o.CheckEdit(ctx, edit)
-	}
-	operator, err := r.by.as(o)
+func (r *editRequest) selectListing(ctx context.Context, o *database.Opened, in io.Reader) (repair, error) {
+	listing, err := input.NewListing(in, listedSize(r.scope.Limits.Payload))
 	if err != nil {
-		return "", err
+		return repair{}, err
 	}
-	return "requeued", operator.RequeueEdited(ctx, edit)
+	untouched := 0
+	s, err := o.SelectEdits(ctx, func(yield func(outbox.Edit, error) bool) {
+		for c, err := range listing.All() {
+			if err != nil {
+				yield(outbox.Edit{}, fmt.Errorf("%w\nnothing is changed", err))
+				return
+			}
+			e, changed, err := editOf(ctx, o, &c)
+			if err == nil && !changed {
+				untouched++
+			} else if !yield(e, err) {
+				return
+			}
+		}
+	})
+	if err != nil {
+		return repair{}, err
+	}
+	edit := repair{selection: s, by: r.by, dryRun: r.dryRun, done: "edited", split: true}
+	if untouched > 0 {
+		edit.notes = append(edit.notes, fmt.Sprintf("this skips %s whose data and data_base64 are as listed", cli.Messages(untouched)))
+	}
+	if dead := s.States()[outbox.Dead]; dead > 0 {
+		edit.notes = append(edit.notes, fmt.Sprintf("this requeues %s from state dead, and held ones follow unless they are paused", cli.Messages(dead)))
+	}
+	if listing.Partial {
+		edit.notes = append(edit.notes, "the listing ends early, so more messages may be wrong: list the rest with --after, or raise --limit")
+	}
+	return edit, nil
 }
 
-// tellSurprises tells what the operator may not expect of an accepted edit.
-func tellSurprises(p *cli.Process, old *outbox.Parked, file, payload []byte) {
-	isJSON := media.IsJSON(old.ContentType)
-	problem := media.CheckJSON(payload)
-	gainsNewline := bytes.HasSuffix(payload, []byte("\n")) && !bytes.HasSuffix(old.Payload, []byte("\n"))
-	switch {
-	case !bytes.Equal(file, payload):
-		p.Tell("the payload is the file's text as UTF-8, without a byte order mark\n")
-	case isJSON && problem != nil:
-		p.Tell("neither payload is JSON, despite the content type; if the new one should be, %s\n", problem)
-	case !isJSON && gainsNewline:
-		p.Tell("the new payload ends with a line break, and the old one does not\n")
+// editOf returns the edit that c asks for, and reports whether it asks for one.
+func editOf(ctx context.Context, o *database.Opened, c *input.Correction) (outbox.Edit, bool, error) {
+	stored, err := toEdit(ctx, o, c.ID)
+	if err != nil {
+		return outbox.Edit{}, false, err
 	}
-	var headers map[string]string
-	_ = json.Unmarshal([]byte(old.Headers), &headers) // the edit has checked them
-	deadline := frozen.ParseExpiry(headers[frozen.ExpiryHeader])
-	tooLate := !deadline.IsZero() && deadline.Before(time.Now()) && old.Replay == 0
-	if tooLate {
-		p.Tell("the message's deadline has passed, so it expires: replay it afterwards to send it anyway\n")
+	e, changed, err := c.Edit(stored)
+	if err != nil {
+		err = fmt.Errorf("message %s: %w\nnothing is changed", c.ID, err)
 	}
+	return e, changed, err
 }

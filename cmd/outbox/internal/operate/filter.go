@@ -194,3 +194,32 @@ func (b *timeBound) age() time.Duration {
 	}
 	return time.Since(b.at)
 }
+
+// doneFlags holds the flags that select done messages.
+type doneFlags struct {
+	filterFlags
+	from, to timeBound
+}
+
+func (f *doneFlags) flags(fs *flag.FlagSet, done string) {
+	f.filterFlags.flags(fs)
+	fs.Func("since", "messages "+done+" since that `time`: 2h or 2026-01-31T15:04:05Z", f.from.setPast)
+	fs.Func("until", "messages "+done+" until that `time`: 30m or 2026-01-31T15:34:05Z", f.to.setPast)
+}
+
+// filter returns the filter, with its ages as of now.
+func (f *doneFlags) filter() outbox.Filter {
+	filter := f.Filter
+	filter.Since, filter.Until = f.from.age(), f.to.age()
+	return filter
+}
+
+func (f *doneFlags) check(limit int) error {
+	switch filter := f.filter(); {
+	case limit < 0:
+		return cli.Usagef("limit is %d: give a number above 0, or 0 for all", limit)
+	case filter.Since > 0 && filter.Until >= filter.Since:
+		return cli.Usagef("since is not before until: nothing could match")
+	}
+	return nil
+}

@@ -18,7 +18,7 @@ import (
 // Replay is the command outbox replay.
 var Replay = cli.Command{
 	Name: "replay", Summary: "send published, discarded or expired messages again",
-	Keywords: "resend republish redeliver undo",
+	Keywords: "resend republish redeliver",
 	Help: `
 Published, discarded and expired messages are called done, and are kept until the
 retention ends. This command publishes them again, oldest first, with the same ids and
@@ -27,8 +27,10 @@ messages are replayed only with --id or --state discarded, which includes the ex
 ones. --state expired selects only those. A replay has no deadline. Give a filter, or
 --all.
 
-A replay of only discarded or expired messages is an undo: each returns to its old
-place in its key, and is not selected again. A scheduled one keeps its due time.
+In a replay of only discarded or expired messages, each returns to its old place in
+its key, and is not selected again. A scheduled one keeps its due time. The dry run
+counts the keys that have gone on, whose messages would arrive out of order. To take a
+discard back, prefer outbox undo, which leaves out those keys and expired messages.
 
 With --new-ids, consumers handle the messages again: each gets a new id, and the
 header replayof with its old one. To reach only one consumer, replay that consumer's
@@ -43,7 +45,7 @@ same command with --resume replays no message twice. --limit applies to each run
 	Examples: `
   outbox replay --topic orders --since 2h --until 30m --dry-run
   outbox replay --topic orders --since 2h --until 30m --rate 200
-  outbox replay --state discarded --topic orders --since 10m
+  outbox replay --state expired --topic orders --since 10m
   outbox replay --prefix billing --type order.placed --since 2h --new-ids`,
 	FlagGroups: []cli.FlagGroup{
 		{Title: "Filter flags", Names: "id key topic type state since until error exact-error enqueued-since all"},
@@ -51,17 +53,14 @@ same command with --resume replays no message twice. --limit applies to each run
 	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
-		var f filterFlags
-		var from, to timeBound
+		var f doneFlags
 		var by actor
 		var opts outbox.ReplayOptions
 		s.ChangeFlags(fs)
 		by.flags(fs)
-		f.flags(fs)
+		f.flags(fs, "done")
 		f.states(fs, "messages with this `outcome`: published, discarded or expired; may be repeated; default: published, and any with --id",
 			outbox.Published, outbox.Discarded, outbox.Expired)
-		fs.Func("since", "messages done since that `time`: 2h or 2026-01-31T15:04:05Z", from.setPast)
-		fs.Func("until", "messages done until that `time`: 30m or 2026-01-31T15:34:05Z", to.setPast)
 		fs.IntVar(&opts.Limit, "limit", 0, "change at most this `number` of messages per outbox; 0: all that match")
 		fs.IntVar(&opts.Rate, "rate", 0, "a rate limit: replay at most this `number` of messages per second in each outbox; 0: no limit")
 		fs.StringVar(&opts.Resume, "resume", "", "continue from the `position` that an interrupted replay printed; use the same filter")
@@ -69,21 +68,17 @@ same command with --resume replays no message twice. --limit applies to each run
 		fs.BoolVar(&opts.DryRun, "dry-run", false, "count the messages without changing them")
 		asJSON := fs.Bool("json", false, "print a JSON object with the number")
 		return func(ctx context.Context, p *cli.Process) error {
-			f.Since, f.Until = from.age(), to.age()
+			if err := f.check(opts.Limit); err != nil {
+				return err
+			}
 			switch {
-			case opts.Limit < 0:
-				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", opts.Limit)
 			case opts.Rate < 0:
 				return cli.Usagef("rate is %d: give a number above 0, or 0 for no bound", opts.Rate)
-			case f.Since > 0 && f.Until >= f.Since:
-				return cli.Usagef("since is not before until: nothing could match")
-			case f.IsEmpty():
+			case f.filter().IsEmpty():
 				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --state, --error, --enqueued-since, --since or --until, or --all")
 			}
 			j := scope.Job{Changes: !opts.DryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
-				filter := f.Filter
-				filter.Since, filter.Until = from.age(), to.age()
-				return replay(ctx, p, o, by, filter, opts)
+				return replay(ctx, p, o, by, f.filter(), opts)
 			}}
 			if opts.Resume != "" {
 				j.Position = "resume"
@@ -145,7 +140,7 @@ func (r repair) replaySelection(ctx context.Context, p *cli.Process, o *database
 	return r.run(ctx, p, o)
 }
 
-// replayUncounted replays published messages, which have no notes to show first. A count would nearly double the time.
+// replayUncounted replays published messages, without the notes of a dry run. A count would nearly double the time.
 func (r repair) replayUncounted(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Filter, opts outbox.ReplayOptions) (scope.Reply, error) {
 	operator, err := r.by.as(o)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 // Requeue is the command outbox requeue.
 var Requeue = cli.Command{
 	Name: "requeue", Summary: "retry dead letters or other parked messages now",
-	Keywords: "dead dead-letter dead-letter-queue dlq retry retries redrive edit",
+	Keywords: "dead dead-letter dead-letter-queue dlq retry retries redrive",
 	Help: `
 Retries dead messages (dead letters) now, and resets their attempts. With --state or
 --id it also applies to scheduled messages and to retries, which keep their attempts.
@@ -39,7 +39,7 @@ var Discard = cli.Command{
 	Keywords: "cancel drop delete remove",
 	Help: `
 Gives up on waiting messages without publishing them. That releases the newer messages
-of their keys. You can replay discarded messages until the retention ends. Without
+of their keys, which the dry run counts. To fix a payload, use outbox edit. Without
 --state or --id it selects only dead messages. It is safe while relays run, but a
 message that a relay has already read may still be published. Give a filter, or --all.
 Consumers that track revisions will wait for the discarded one; see docs/runbook.md.
@@ -51,7 +51,8 @@ releases becomes a retry, or is shelved. A second run selects anew, and may take
 To get rid of a topic's bad messages, pause it with --wait, and discard with --state
 unscheduled. That means every state but scheduled, so it spares reminders until they
 are due; add --type to spare those too. --state any also takes scheduled messages.
-outbox replay --state discarded undoes a discard.` + scope.ChangeHelp,
+The notice of a loss stays unless you name it with --id or --type outbox.lost. outbox
+undo takes a discard back until the retention ends, unless the key has gone on.` + scope.ChangeHelp,
 	Examples: `
   outbox discard --id 0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11
   outbox discard --topic orders --error 'unknown customer' --dry-run

@@ -58,10 +58,26 @@ func (r repair) reply(done string, n, selected int, notes []string) scope.Reply 
 		text += ": " + countsText(r.selection.States())
 		result["states"] = r.selection.States()
 	}
+	if r.selection != nil {
+		addOrder(result, r.selection.Order())
+	}
 	if len(notes) > 0 {
 		result["notes"] = notes
 	}
 	return scope.Reply{JSON: result, Text: text + "\n", Cells: []string{text}, Weight: n}
+}
+
+// addOrder adds the fields of order that are not zero to a result.
+func addOrder(result map[string]any, order outbox.Order) {
+	if order.Released > 0 {
+		result["released"] = order.Released
+	}
+	if order.OvertakenKeys > 0 {
+		result["overtaken_keys"] = order.OvertakenKeys
+	}
+	if order.Incomplete {
+		result["order_incomplete"] = true
+	}
 }
 
 // countsText formats counts by state as "2 held, 1 shelved".

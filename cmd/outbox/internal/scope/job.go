@@ -12,7 +12,6 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
-	shellword "github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -182,7 +181,7 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 		if s.passesOver(o, j) {
 			return o, nil
 		}
-		return o, shellword.AddressError(cmp.Or(s.once(o), j.Needs.check(ctx, o)), o.Flags())
+		return o, o.AddressError(cmp.Or(s.once(o), j.Needs.check(ctx, o)))
 	})
 	if err != nil {
 		return Reply{}, err
@@ -211,7 +210,7 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 // do calls j.Do, and completes the commands that its error suggests.
 func (j Job) do(ctx context.Context, p *cli.Process, o *database.Opened) (Reply, error) {
 	r, err := j.Do(ctx, p, o)
-	return r, shellword.AddressError(err, o.Flags())
+	return r, o.AddressError(err)
 }
 
 // refuses runs the checks that must come before connecting, because connecting creates an embedded database.

@@ -1,0 +1,97 @@
+package input
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"math/big"
+	"reflect"
+
+	"github.com/outbox-suite/outbox/internal/media"
+)
+
+// This file tells an operator's changes from those that a tool makes when it rewrites JSON.
+
+// correctedJSON returns data as a payload, or old itself if both mean the same.
+func correctedJSON(old, data []byte) ([]byte, error) {
+	switch {
+	case media.CheckJSON(old) != nil:
+		return nil, errors.New("it has data, but its payload is not JSON: delete data, and give any new payload as data_base64")
+	case media.CheckJSON(data) != nil:
+		return nil, errors.New("data is not UTF-8: save the file as UTF-8")
+	case sameJSON(old, data):
+		return old, nil
+	case isRounded(old, data):
+		return nil, errors.New("a long number in data seems to be rounded: use jq 1.7 or later, or delete data and give the payload as data_base64")
+	}
+	return compact(data), nil
+}
+
+func compact(data []byte) []byte {
+	var b bytes.Buffer
+	_ = json.Compact(&b, data) // the listing has checked it
+	return b.Bytes()
+}
+
+// sameJSON ignores white space, escapes, the order of fields and the spelling of numbers.
+func sameJSON(a, b []byte) bool {
+	return json.Valid(a) && reflect.DeepEqual(decodeExactly(a, numbers{}), decodeExactly(b, numbers{}))
+}
+
+// isRounded reports whether a number of old is gone, and one of data is the same as a float64.
+func isRounded(old, data []byte) bool {
+	before, after := numbers{}, numbers{}
+	decodeExactly(old, before)
+	decodeExactly(data, after)
+	gone := make(map[float64]bool)
+	for n, rough := range before {
+		if _, kept := after[n]; !kept {
+			gone[rough] = true
+		}
+	}
+	for _, rough := range after {
+		if gone[rough] {
+			return true
+		}
+	}
+	return false
+}
+
+// A number has one spelling for each value.
+type number string
+
+// numberBits is the precision of a number: about 300 digits.
+const numberBits = 1024
+
+// numbers holds the nearest float64 of each number.
+type numbers map[number]float64
+
+// decodeExactly decodes valid JSON, and adds its numbers to found.
+func decodeExactly(text []byte, found numbers) any {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	var v any
+	_ = d.Decode(&v) // it is valid
+	return found.respell(v)
+}
+
+// respell replaces each json.Number in v with a number.
+func (found numbers) respell(v any) any {
+	switch v := v.(type) {
+	case map[string]any:
+		for name := range v {
+			v[name] = found.respell(v[name])
+		}
+	case []any:
+		for i := range v {
+			v[i] = found.respell(v[i])
+		}
+	case json.Number:
+		if f, ok := new(big.Float).SetPrec(numberBits).SetString(string(v)); ok {
+			n := number(f.Text('p', 0))
+			found[n], _ = f.Float64()
+			return n
+		}
+	}
+	return v
+}
