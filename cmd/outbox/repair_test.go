@@ -29,9 +29,11 @@ func TestDiscardTakesWhatItsDryRunCounted(t *testing.T) {
 			UPDATE outbox_parked SET available_at = (SELECT at FROM shelf) WHERE pos = new.pos;
 		END`)
 	const discard = "discard --topic payments --state shelved --state dead"
-	printsJSON(s, discard+" --dry-run", `{"would_be_discarded":600,"states":{"shelved":600}}`)
+	const released = `"released":1200,"notes":["this releases 1200 newer messages of the same keys, ` +
+		"and no undo or corrected copy can precede one that is delivered: `outbox edit` corrects a payload in its place\"]}"
+	printsJSON(s, discard+" --dry-run", `{"would_be_discarded":600,"states":{"shelved":600},`+released)
 	prints(s, discard+" --dry-run --limit 7", "7 messages would be discarded: 7 shelved")
-	printsJSON(s, discard, `{"discarded":600}`)
+	printsJSON(s, discard, `{"discarded":600,`+released)
 	s.Says(cli.ExitOK, "discard --state any --dry-run", "600 held, 600 shelved")
 }
 
