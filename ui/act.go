@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,6 +27,8 @@ type action struct {
 	// fields and states list what its query may hold.
 	fields, states []string
 	choose         func(*outbox.Outbox, context.Context, outbox.Filter, int) (*outbox.Selection, error)
+	// ofDone is set if it takes done messages. Its form then has a page with the action's name.
+	ofDone bool
 }
 
 var actions = map[string]action{
@@ -37,39 +40,55 @@ var actions = map[string]action{
 	},
 	outbox.ActionDiscard: {
 		Word: "Discard", past: "discarded",
-		Effect: "The messages will not be delivered, unless a relay has already read them. Those they held back are released. You can replay them until the retention ends.",
+		Effect: "The messages will not be delivered, unless a relay has already read them. Those they held back are released. " +
+			"You can bring them back until the retention ends, but not ahead of what was delivered meanwhile.",
 		Danger: true,
 		fields: filterFields("older", "all", "limit"), states: append([]string{outbox.Ready}, states...),
 		choose: (*outbox.Outbox).SelectDiscard,
 	},
 	outbox.ActionReplay: {
-		Word: "Replay", past: "replayed",
+		Word: "Replay", past: "replayed", ofDone: true,
 		Effect: "The messages are delivered with the same ids, marked as a replay. Consumers skip those they have already handled.",
 		fields: filterFields("since", "until", "all", "limit"), states: []string{outbox.Published, outbox.Discarded, outbox.Expired},
 		choose: func(box *outbox.Outbox, ctx context.Context, f outbox.Filter, limit int) (*outbox.Selection, error) {
 			return box.SelectReplay(ctx, f, outbox.ReplayOptions{Limit: limit})
 		},
 	},
-	outbox.ActionEdit: {
-		Word: "Edit and retry", Danger: true,
-		Effect: "The message is tried again with this payload. It keeps its id, its revision and its place in its key, and is marked as edited. The old payload is not kept.",
-	},
+	outbox.ActionUndo:   undoAction(false),
+	outbox.ActionEdit:   {}, // see editAction
 	outbox.ActionPause:  {Word: "Pause", scoped: true, fields: scopeFields("for")},
 	outbox.ActionResume: {Word: "Resume", scoped: true, fields: scopeFields("rate")},
 	outbox.ActionPace:   {Word: "Pace", scoped: true, fields: scopeFields("rate", "off")},
 	outbox.ActionExpire: {Word: "Expire", scoped: true, fields: scopeFields("after", "off")},
 }
 
-// buttonRow is the data of the buttons beside a dead, ready or recoverable message.
-type buttonRow struct {
-	Root                string
-	ID                  uuid.UUID
-	State               string
-	Erased, Recoverable bool
+// undoAction returns an undo with or without the keys that have gone on.
+func undoAction(reorder bool) action {
+	a := action{
+		Word: "Undo", past: "recovered", ofDone: true, Danger: reorder,
+		Effect: "Each message returns to its place in its key, ahead of newer ones that still wait. It keeps its id, and is marked as a replay.",
+		fields: contentFields("since", "until", "all", "limit", "reorder"),
+		choose: func(box *outbox.Outbox, ctx context.Context, f outbox.Filter, limit int) (*outbox.Selection, error) {
+			return box.SelectUndo(ctx, f, outbox.UndoOptions{Limit: limit, Reorder: reorder})
+		},
+	}
+	if reorder {
+		a.Effect += " If its key has gone on, it arrives out of order, and may overwrite newer data at its consumers."
+	}
+	return a
 }
 
-func buttonRowOf(root string, id [16]byte, state string, erased, recoverable bool) buttonRow {
-	return buttonRow{root, id, state, erased, recoverable}
+// buttonRow is the data of the buttons beside a dead, ready or recoverable message.
+type buttonRow struct {
+	Root     string
+	ID       uuid.UUID
+	State    string
+	Erased   bool
+	Recovery string
+}
+
+func buttonRowOf(root string, id [16]byte, state string, erased bool, recovery string) buttonRow {
+	return buttonRow{root, id, state, erased, recovery}
 }
 
 // confirmData is the data of the confirmation page.
@@ -79,6 +98,7 @@ type confirmData struct {
 	Count   int
 	States  map[string]int
 	Notes   []string
+	Hints   []hint
 	Command string
 	Order   string
 	Why     string
@@ -88,6 +108,17 @@ type confirmData struct {
 	Edit    *draft
 	// LeavesReady is set if a discard takes shelved messages, but not those that are about to be shelved.
 	LeavesReady bool
+}
+
+// Title says what will be done.
+func (d confirmData) Title() string {
+	switch {
+	case d.Change != nil:
+		return d.Change.Title
+	case d.Name == outbox.ActionUndo:
+		return d.Word + " " + plural(d.Count, "discard")
+	}
+	return d.Word + " " + plural(d.Count, "message")
 }
 
 // MostWhy returns the greatest length of a reason.
@@ -145,8 +176,13 @@ func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Va
 		return failure{http.StatusBadRequest, "Nothing is selected", "Fill in at least one field, or select all."}
 	}
 	filter := s.Filter
-	if data.Name != outbox.ActionReplay {
+	if !data.ofDone {
 		filter = filter.ForParked()
+	}
+	flags := filter.String()
+	if q.Has("reorder") {
+		data.action = undoAction(true)
+		flags += " --reorder"
 	}
 	selection, err := data.choose(p.box, r.Context(), filter, s.limit)
 	if err != nil {
@@ -158,9 +194,10 @@ func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Va
 		delete(data.States, outbox.Published)
 		data.States[p.doneWord(r.Context())] = n
 	}
-	data.Notes = selection.Notes()
+	data.Notes = p.notesOf(selection)
+	data.Hints = p.hints(data, s)
 	data.LeavesReady = data.Name == outbox.ActionDiscard && s.Has(outbox.Shelved) && !s.Has(outbox.Ready)
-	data.Command = p.command(data.Name, filter.String(), data.Count)
+	data.Command = p.command(data.Name, flags, data.Count)
 	data.Back = p.path + origin(data.Name, s)
 	if data.Count == 0 {
 		_ = selection.Close() // it holds nothing
@@ -174,24 +211,26 @@ func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Va
 // origin returns the page that an operator returns to from a confirmation.
 func origin(action string, s search) string {
 	switch {
-	case action == outbox.ActionReplay:
-		return "replay"
+	case actions[action].ofDone:
+		return action
 	case s.Has(outbox.Ready): // the list of parked messages has no such state
 		return "find?" + url.Values{"id": s.fields["id"]}.Encode()
 	}
 	return "parked?" + s.fields.Encode()
 }
 
-// command returns the equivalent command line. It relies on OUTBOX_DSN, or in a shop on
+// address returns the flags that lead a command to this outbox. They rely on OUTBOX_DSN, or in a shop on
 // OUTBOX_CONFIG.
-func (p *Page) command(name, flags string, limit int) string {
-	text := "outbox " + name
+func (p *Page) address() string {
 	if p.shop != "" {
-		text += " --outbox " + shell.Quote(p.name)
-	} else {
-		text += p.flags()
+		return " --outbox " + shell.Quote(p.name)
 	}
-	text += " " + flags
+	return p.flags()
+}
+
+// command returns the equivalent command line.
+func (p *Page) command(name, flags string, limit int) string {
+	text := "outbox " + name + p.address() + " " + flags
 	if limit > 0 {
 		text += " --limit " + strconv.Itoa(limit)
 	}
@@ -206,7 +245,7 @@ var errNoOrder = failure{
 }
 
 func (p *Page) act(w http.ResponseWriter, r *http.Request) error {
-	name, a, err := p.actionOf(r)
+	name, _, err := p.actionOf(r)
 	if err != nil {
 		return err
 	}
@@ -229,7 +268,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) error {
 			return errNoOrder
 		}
 		data.Why, data.Problem = why, problem
-		p.render(w, r, http.StatusUnprocessableEntity, "confirm", a.Word, data)
+		p.render(w, r, http.StatusUnprocessableEntity, "confirm", data.Word, data)
 		return nil
 	}
 	operator, err := p.box.As(t.who, why)
@@ -245,8 +284,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) error {
 	case o.shown.Change != nil:
 		return p.actOnScope(w, r, operator, o.shown.Change)
 	case o.shown.Edit != nil:
-		p.actOnPayload(w, r, operator, *o.shown.Edit)
-		return nil
+		return p.actOnPayload(w, r, operator, o)
 	}
 	return p.actOnSelection(w, r, operator, o)
 }
@@ -263,7 +301,13 @@ func (p *Page) actOnSelection(w http.ResponseWriter, r *http.Request, operator *
 	if err != nil {
 		return failure{http.StatusServiceUnavailable, "The action failed", plural(n, "message") + " " + o.shown.past + " before: " + err.Error()}
 	}
-	notes := o.selection.Notes()[len(o.shown.Notes):]
+	p.showResult(w, r, o, n)
+	return nil
+}
+
+// showResult leads to the audit, with the notes that are new since the confirmation. The order has changed n messages.
+func (p *Page) showResult(w http.ResponseWriter, r *http.Request, o *order, n int) {
+	notes := slices.DeleteFunc(p.notesOf(o.selection), func(note string) bool { return slices.Contains(o.shown.Notes, note) })
 	if n < o.shown.Count {
 		notes = append(notes, o.shown.past+" "+grouped(int64(n))+" of "+plural(o.shown.Count, "message")+": the rest had changed since the count")
 	}
@@ -274,5 +318,4 @@ func (p *Page) actOnSelection(w http.ResponseWriter, r *http.Request, operator *
 		next += "=" + result.shown.Order
 	}
 	http.Redirect(w, r, next, http.StatusSeeOther)
-	return nil
 }

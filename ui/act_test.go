@@ -72,9 +72,8 @@ func TestUndoIsOfferedOnce(t *testing.T) {
 		uitest.Drain(t, box, uitest.Refuse("no"))
 		c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
 		c.does("discard", "all=1")
-		for _, id := range ids {
-			c.sees(c.get(c.link(c.get("/find?id="+id.String()), "Replay…")), "Replay 1 message?")
-		}
+		c.sees(c.get(c.link(c.get("/find?id="+ids[0].String()), "Replay…")), "Replay 1 message?")
+		c.sees(c.get(c.link(c.get("/find?id="+ids[1].String()), "Undo…")), "Undo 1 discard?")
 		c.sees(c.get("/act/replay?state=discarded"), ">1 discarded<", ">1 expired<")
 
 		if _, err := box.ReplayWith(t.Context(), outbox.Filter{States: []string{outbox.Discarded}}, outbox.ReplayOptions{NewIDs: newIDs}); err != nil {
@@ -82,7 +81,7 @@ func TestUndoIsOfferedOnce(t *testing.T) {
 		}
 		for range 2 { // while they wait, and after their delivery
 			for _, path := range []string{"/find?key=k", "/find?id=" + ids[0].String(), "/parked?id=" + ids[1].String()} {
-				c.misses(c.get(path), "act/replay")
+				c.misses(c.get(path), "act/replay", "act/undo")
 			}
 			uitest.Deliver(t, box)
 		}

@@ -31,8 +31,9 @@
 // the server must listen on loopback only; see [Loopback]. With one, every request needs HTTP
 // basic authentication, and the user name identifies the operator.
 //
-// Requeue, discard and replay first select their messages, and change no others; see [outbox.Selection].
-// With Config.AllowEdit, an operator can replace a dead message's payload. Every action asks for a
+// Requeue, discard, undo and replay first select their messages, and change no others; see [outbox.Selection].
+// An undo leaves out the keys that have gone on, unless the operator includes them. With Config.AllowEdit,
+// an operator can replace the payload of a dead, paused, held or scheduled message. Every action asks for a
 // reason, as do changes to pauses, paces and longest ages. The operator must confirm
 // within [ConfirmWithin]. The confirmed action runs once and is recorded in the
 // audit; see [outbox.Operator].
@@ -48,6 +49,7 @@ package ui
 //	pages.go, find.go       parked messages, one message, and the search by id or key
 //	search.go, query.go     how a request becomes a filter
 //	act.go, pending.go      actions, and their confirmation
+//	notes.go                a confirmation's notes, and the links that go with them
 //	change.go, edit.go      the forms that change a control or a payload
 //	text.go                 how ages, counts and payloads are shown
 //	shop*.go                the page of many outboxes

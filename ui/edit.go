@@ -13,15 +13,32 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // maxEditForm limits the size of the form. A browser sends a line break as six bytes.
 const maxEditForm = 6*maxShown + 1<<10
 
-// draft is the form that edits a dead message's payload.
+// editPatience is the timeout for checking an edit. It outlasts the wait for the relays to confirm a pause.
+const editPatience = 3 * patience
+
+// editAction returns what an edit does to a message in the given state.
+func editAction(state string) action {
+	const rest = " It keeps its id, its revision and its place in its key, and is marked as edited. The old payload is not kept."
+	if state == outbox.Dead {
+		return action{Word: "Edit and retry", Danger: true, Effect: "The message is requeued with this payload." + rest}
+	}
+	return action{Word: "Edit", Danger: true, Effect: "The message gets this payload, and goes on waiting with the same state and due time." + rest}
+}
+
+// mayEdit reports whether editing is turned on, and the engine can do it.
+func (p *Page) mayEdit() bool { return p.edits && p.builtin }
+
+// draft is the form that edits a parked message's payload.
 type draft struct {
 	outbox.Edit
 	Pos     int64
+	State   string // empty if the message is gone
 	Problem error
 }
 
@@ -52,12 +69,13 @@ func withLineEnds(text string, old []byte) string {
 }
 
 func (p *Page) editCommand(id uuid.UUID) string {
-	return p.command(outbox.ActionRequeue, "--id "+id.String()+" --payload-file FILE --reason WHY", 0)
+	return p.command(outbox.ActionEdit, "--id "+id.String()+" --payload-file FILE --reason WHY", 0)
 }
 
 var (
 	errNoEdits  = failure{http.StatusForbidden, "Editing is turned off", "To turn it on, run outbox ui with --allow-edit, or set Config.AllowEdit."}
 	errEditForm = failure{http.StatusBadRequest, "The form cannot be read", "Begin again, with at most 64 KiB of text."}
+	errMoved    = errors.New("the message has been delivered, discarded or moved: copy your text, and look up its id under Find")
 )
 
 // toEdit returns the message that r names, if a form can edit it.
@@ -69,8 +87,6 @@ func (p *Page) toEdit(r *http.Request) (outbox.Parked, error) {
 	switch {
 	case err != nil:
 		return m, err
-	case m.State != outbox.Dead:
-		return m, failure{http.StatusConflict, "This message is not dead", "Only a dead message can be edited. Nothing was changed."}
 	case outbox.IsErased(m.Headers):
 		return m, failure{http.StatusConflict, "This message was erased", "You can only discard it."}
 	case !editable(m.Payload):
@@ -84,7 +100,7 @@ func (p *Page) editForm(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	p.showDraft(w, r, draft{Pos: m.Pos, Edit: outbox.Edit{ID: m.ID, Payload: m.Payload, OldSHA256: hashOf(m.Payload)}}, nil)
+	p.showDraft(w, r, draft{Pos: m.Pos, State: m.State, Edit: outbox.Edit{ID: m.ID, Payload: m.Payload, OldSHA256: hashOf(m.Payload)}}, nil)
 	return nil
 }
 
@@ -94,62 +110,95 @@ func (p *Page) showDraft(w http.ResponseWriter, r *http.Request, d draft, proble
 	switch {
 	case problem == nil:
 		status = http.StatusOK
-	case errors.Is(problem, outbox.ErrNotDead):
+	case errors.Is(problem, outbox.ErrNotDead), errors.Is(problem, errMoved):
 		status = http.StatusConflict
 	case errors.Is(problem, outbox.ErrInvalid), errors.Is(problem, errors.ErrUnsupported):
 		status = http.StatusUnprocessableEntity
 	}
-	d.Problem = problem
-	p.render(w, r, status, "edit", "Edit and retry", d)
+	d.Problem = shell.AddressError(problem, p.address())
+	p.render(w, r, status, "edit", editAction(d.State).Word, d)
 }
 
-// confirmEdit reads the form, and asks to confirm it.
-func (p *Page) confirmEdit(w http.ResponseWriter, r *http.Request) error {
-	m, err := p.toEdit(r)
-	if err != nil {
-		return err
-	}
+// draftOf reads the form.
+func draftOf(w http.ResponseWriter, r *http.Request) (d draft, err error) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxEditForm)
 	err = r.ParseForm()
 	form := r.PostForm
 	if err != nil || len(form["payload"]) != 1 || !isText(form.Get("payload")) {
-		return errEditForm
+		return d, errEditForm
 	}
-	old, err := hex.DecodeString(form.Get("old"))
-	if err != nil || len(old) != sha256.Size {
-		return errEditForm
+	d.Payload = []byte(form.Get("payload"))
+	d.OldSHA256, err = hex.DecodeString(form.Get("old"))
+	if err != nil || len(d.OldSHA256) != sha256.Size {
+		return d, errEditForm
 	}
-	if form.Get("id") != uuid.UUID(m.ID).String() { // another message has taken the position
+	d.ID, err = uuid.Parse(form.Get("id"))
+	if err != nil {
+		return d, errEditForm
+	}
+	d.Pos, err = place(r.PathValue("pos"))
+	return d, err
+}
+
+// confirmEdit checks the form, and asks to confirm it.
+func (p *Page) confirmEdit(w http.ResponseWriter, r *http.Request) error {
+	m, err := p.toEdit(r)
+	gone := errors.Is(err, errNotParked)
+	if err != nil && !gone {
+		return err
+	}
+	d, err := draftOf(w, r)
+	switch {
+	case err != nil && gone:
 		return errNotParked
+	case err != nil:
+		return err
+	case gone, d.ID != m.ID: // another message may have taken the position
+		p.showDraft(w, r, d, errMoved)
+		return nil
 	}
-	text := withLineEnds(form.Get("payload"), m.Payload)
-	d := draft{Pos: m.Pos, Edit: outbox.Edit{ID: m.ID, Payload: []byte(text), OldSHA256: old}}
-	err = p.checkDraft(r.Context(), d)
+	d.State = m.State
+	d.Payload = []byte(withLineEnds(string(d.Payload), m.Payload))
+	selection, err := p.selectEdit(r.Context(), d.Edit)
 	if err != nil {
 		p.showDraft(w, r, d, err)
 		return nil
 	}
-	p.ask(w, r, &order{shown: confirmData{
-		Name: outbox.ActionEdit, action: actions[outbox.ActionEdit], Count: 1, Edit: &d,
+	for state := range selection.States() { // it has one, which may have changed during the check
+		d.State = state
+	}
+	p.ask(w, r, &order{selection: selection, shown: confirmData{
+		Name: outbox.ActionEdit, action: editAction(d.State), Count: 1, Edit: &d, Notes: p.notesOf(selection),
 		Command: p.editCommand(m.ID), Back: p.path + "parked/" + strconv.FormatInt(m.Pos, 10),
 	}})
 	return nil
 }
 
-func (p *Page) checkDraft(ctx context.Context, d draft) error {
-	if len(d.Payload) > maxShown {
-		return &outbox.InvalidError{Field: "payload", Reason: "exceeds the page's limit of 64 KiB: use " + p.editCommand(d.ID)}
+func (p *Page) selectEdit(ctx context.Context, e outbox.Edit) (*outbox.Selection, error) {
+	if len(e.Payload) > maxShown {
+		return nil, &outbox.InvalidError{Field: "payload", Reason: "exceeds the page's limit of 64 KiB: use " + p.editCommand(e.ID)}
 	}
-	return p.given.CheckEdit(ctx, d.Edit)
+	if p.given != p.box { // only given knows the limits
+		check, err := p.given.SelectEdit(ctx, e)
+		if err != nil {
+			return nil, err
+		}
+		_ = check.Close() // it only removes a temporary file
+	}
+	return p.box.SelectEdit(ctx, e)
 }
 
 // actOnPayload carries out a confirmed edit.
-func (p *Page) actOnPayload(w http.ResponseWriter, r *http.Request, operator *outbox.Operator, d draft) {
-	err := operator.RequeueEdited(r.Context(), d.Edit)
-	p.log.InfoContext(r.Context(), "ui: "+outbox.ActionEdit, "who", whoOf(r), "failed", err != nil)
-	if err != nil {
-		p.showDraft(w, r, d, err)
-		return
+func (p *Page) actOnPayload(w http.ResponseWriter, r *http.Request, operator *outbox.Operator, o *order) error {
+	n, err := operator.Apply(r.Context(), o.selection)
+	p.log.InfoContext(r.Context(), "ui: "+outbox.ActionEdit, "who", whoOf(r), "messages", n, "failed", err != nil)
+	switch {
+	case err == nil:
+		p.showResult(w, r, o, n)
+	case n == 0:
+		p.showDraft(w, r, *o.shown.Edit, err)
+	default:
+		return failure{http.StatusServiceUnavailable, "The payload was replaced, but there is a problem", err.Error()}
 	}
-	http.Redirect(w, r, p.path+"audit?done", http.StatusSeeOther)
+	return nil
 }

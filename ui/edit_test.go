@@ -3,6 +3,7 @@ package ui_test
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -11,9 +12,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
+	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/ui"
 )
 
@@ -135,11 +138,74 @@ func TestStaleEditChangesNothing(t *testing.T) {
 	second := c.review(draft)
 
 	c.posts("/act/edit", c.review(c.draft(editPath, "amex")), http.StatusSeeOther)
-	c.posts(editPath, draft, http.StatusConflict)
+	c.sees(c.posts(editPath, draft, http.StatusConflict), "stale</textarea>")
 	c.sees(c.posts("/act/edit", first, http.StatusConflict), "not dead", "stale</textarea>")
 
 	uitest.Drain(t, box, uitest.Refuse("no"))
 	c.sees(c.posts(editPath, draft, http.StatusUnprocessableEntity), "has changed")
 	c.sees(c.posts("/act/edit", second, http.StatusUnprocessableEntity), "has changed")
 	c.sees(c.get("/parked/1?payload=1"), "amex", "badge dead")
+}
+
+// firstIn returns the first parked message in a state.
+func firstIn(t *testing.T, box *outbox.Outbox, state string) outbox.Parked {
+	t.Helper()
+	list, err := box.Parked(t.Context(), outbox.Filter{States: []string{state}}, 0, 1)
+	if len(list) == 0 {
+		t.Fatalf("no message is %s (error: %v)", state, err)
+	}
+	return list[0]
+}
+
+func TestEditKeepsStateAndTime(t *testing.T) {
+	_, box := editor(t, editing, "visa")
+	reminder := message("later")
+	reminder.Delay = 72 * time.Hour
+	uitest.Put(t, box, message("k"), reminder)
+	uitest.Deliver(t, box)
+	uitest.Control(t, box, nil)
+	// The shop has to correct the number of lanes.
+	c := client{t, uitest.NewShop(t, editing, ui.Member{Name: "a", Outbox: rebound(t, box, outbox.Config{})}), "jo"}
+	for _, state := range []string{outbox.Held, outbox.Shelved, outbox.Scheduled} {
+		path := c.link(c.get(fmt.Sprintf("/outboxes/a/parked/%d?payload=1", firstIn(t, box, state).Pos)), "Edit…")
+		text := c.posts(path, c.draft(path, "42"), http.StatusOK)
+		c.sees(text, "Edit 1 message?", "same state and due time", "outbox edit --outbox a --id ")
+		c.misses(text, "requeued", "earlier try")
+		c.posts("/outboxes/a/act/edit", "why=typo&order="+orderField.FindStringSubmatch(text)[1], http.StatusSeeOther)
+		if got := firstIn(t, box, state).Payload; string(got) != "42" {
+			t.Errorf("the %s message has the payload %q, want 42", state, got)
+		}
+	}
+	c.sees(c.get("/outboxes/a/parked?state=scheduled"), "in 2 d 23 h")
+	const path = "/outboxes/a" + editPath
+	c.sees(c.posts(path, c.draft(path, "amex"), http.StatusOK), "Edit and retry 1 message?", "is requeued", "earlier try")
+}
+
+func TestEditOfRetryNeedsPause(t *testing.T) {
+	box := uitest.NewBox(t, 1)
+	uitest.Put(t, box, message("k"))
+	uitest.Drain(t, box, func(relay.Message) error { return errors.New("timeout") })
+	c := client{t, uitest.NewPage(t, box, editing), "jo"}
+	draft := c.draft(editPath, "42")
+	c.sees(c.posts(editPath, draft, http.StatusConflict), "outbox pause --topic orders", "pause it in a new tab", "\n42</textarea>")
+
+	c.does("pause", "topic=orders")
+	c.sees(c.posts(editPath, draft, http.StatusOK), "earlier try", "same state and due time")
+	form := c.review(draft)
+	c.does("resume", "topic=orders")
+	c.sees(c.posts("/act/edit", form, http.StatusConflict), "not dead or paused", "\n42</textarea>")
+
+	c.does("pause", "topic=orders")
+	c.posts("/act/edit", c.review(draft), http.StatusSeeOther)
+	if m := firstIn(t, box, outbox.Retry); string(m.Payload) != "42" || m.Attempts != 1 {
+		t.Errorf("the retry has the payload %q and %d attempts, want 42 and 1", m.Payload, m.Attempts)
+	}
+}
+
+func TestEditOfGoneMessageKeepsText(t *testing.T) {
+	c, _ := editor(t, editing, "visa")
+	draft := c.draft(editPath, "amex")
+	c.does("discard", "all=1")
+	c.sees(c.posts(editPath, draft, http.StatusConflict), "copy your text", "\namex</textarea>")
+	c.sees(c.posts(editPath, "payload=x", http.StatusNotFound), "not parked")
 }

@@ -26,7 +26,7 @@ func (p *Page) nameOutcomes(ctx context.Context, list []placed) {
 	}
 }
 
-// markRecoverable sets Recoverable, if the page allows actions.
+// markRecoverable sets Recovery, if the page allows actions.
 func (p *Page) markRecoverable(ctx context.Context, list []placed) error {
 	if !p.Acts() {
 		return nil
@@ -41,7 +41,13 @@ func (p *Page) markRecoverable(ctx context.Context, list []placed) error {
 		if err != nil {
 			return err
 		}
-		list[i].Recoverable = n > 0
+		switch {
+		case n == 0:
+		case m.State == outbox.Discarded && p.builtin:
+			list[i].Recovery = outbox.ActionUndo
+		default:
+			list[i].Recovery = outbox.ActionReplay
+		}
 	}
 	return nil
 }

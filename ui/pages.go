@@ -40,8 +40,8 @@ type placed struct {
 	ID uuid.UUID
 	outbox.Standing
 	Erased bool
-	// Recoverable is set if the message is discarded or expired, and a replay would bring it back.
-	Recoverable bool
+	// Recovery names the action to offer, if the message is discarded or expired and can be brought back.
+	Recovery string
 }
 
 // maxSought is the maximum number of ids that the method elsewhere looks up.
@@ -181,7 +181,7 @@ func (p *Page) message(w http.ResponseWriter, r *http.Request) error {
 		Parked: m, Payload: payloadOf(m.Payload, r.URL.Query().Get("payload") != ""),
 		Requeueable: m.State == outbox.Dead || (m.State == outbox.Retry || m.State == outbox.Scheduled) && m.DueIn.V > 0,
 	}
-	if p.edits && m.State == outbox.Dead {
+	if p.mayEdit() && !m.Loss {
 		data.Editable = editable(m.Payload)
 		data.EditCommand = p.editCommand(m.ID)
 	}
@@ -204,6 +204,17 @@ func (p *Page) replay(w http.ResponseWriter, r *http.Request) error {
 		return errReadOnly
 	}
 	p.render(w, r, http.StatusOK, "replay", "Replay", nil)
+	return nil
+}
+
+func (p *Page) undo(w http.ResponseWriter, r *http.Request) error {
+	switch {
+	case !p.auth.on():
+		return errReadOnly
+	case !p.builtin:
+		return failure{http.StatusBadRequest, "This engine has no undo", "Replay the discarded messages instead."}
+	}
+	p.render(w, r, http.StatusOK, "undo", "Undo", nil)
 	return nil
 }
 

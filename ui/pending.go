@@ -27,7 +27,7 @@ func (p *Page) ticket(r *http.Request, action, name string) ticket {
 	return ticket{page: p, who: whoOf(r), action: action, name: name}
 }
 
-// order is an action awaiting confirmation. It has a selection, or else shown has a change or an edit.
+// order is an action awaiting confirmation. It has a selection, or else shown has a change.
 type order struct {
 	ticket    ticket
 	shown     confirmData

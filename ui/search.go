@@ -18,7 +18,12 @@ import (
 
 // filterFields returns the fields that select messages in any state, and more.
 func filterFields(more ...string) []string {
-	return append([]string{"state", "id", "key", "emptykey", "topic", "type", "error", "exact", "enqueued-since"}, more...)
+	return append([]string{"state"}, contentFields(more...)...)
+}
+
+// contentFields is like [filterFields], without the state.
+func contentFields(more ...string) []string {
+	return append([]string{"id", "key", "emptykey", "topic", "type", "error", "exact", "enqueued-since"}, more...)
 }
 
 // search is a filter, and the fields that it was read from.

@@ -46,7 +46,7 @@ func (c client) selects(path string, want int) {
 func TestMisleadingQueryIsRefused(t *testing.T) {
 	c := client{t, uitest.NewShop(t, ui.Config{Token: token}, ui.Member{Name: "a", Outbox: uitest.NewBox(t, 1)}), "jo"}
 	paths := []string{"/?name=a&name=b", "/?state=ok&state=late"}
-	for _, page := range []string{"parked", "act/requeue", "act/discard", "act/replay"} {
+	for _, page := range []string{"parked", "act/requeue", "act/discard", "act/undo", "act/replay"} {
 		for _, query := range []string{
 			"topic=a&topic=b", "key=a&key=b", "type=u", "error=a&error=b", "error=a&escaped-error=b",
 			"topic=a;b", "topic=%zz", "id=,", "emptykey=No", "exact=false", "error=%00", "enqueued-since=0s", "enqueued-since=2030-01-31+15:04:05",
@@ -62,6 +62,7 @@ func TestMisleadingQueryIsRefused(t *testing.T) {
 	for _, path := range []string{
 		"act/replay?since=2100-01-31T15:04:05Z", "act/replay?since=2020-02-01T00:00:00Z&until=2020-01-01T00:00:00Z",
 		"act/discard?all=1&since=1h", "act/requeue?all=1&until=1h", "act/replay?all=1&older=1h",
+		"act/undo?reorder=1", "act/undo?all=1&reorder=0", "act/undo?state=expired", "act/discard?all=1&reorder=1",
 		"act/discard?all=1&after=3", "find?key=a&key=b",
 		"act/pause?topic=a&topic=b", "act/pause?topic=a&key=k", "act/pause?topic=a&off=1", "act/pace?topic=a&rate=5&off=1",
 	} {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
 )
 
 // Config configures a [Page]. The zero value is a read-only page at "/".
@@ -34,8 +35,8 @@ type Config struct {
 	// User and Password grant access together. The password must have at least [LeastPassword]
 	// bytes. Default: none.
 	User, Password string
-	// AllowEdit lets operators replace the payload of a dead message. It needs a token or a
-	// password. Default: false.
+	// AllowEdit lets operators replace the payload of a dead, paused, held or scheduled message. It needs a
+	// token or a password. Default: false.
 	AllowEdit bool
 	// Hosts lists the page's host names, besides localhost and IP addresses. Other names are
 	// refused, to prevent DNS rebinding. Default: none.
@@ -108,6 +109,8 @@ type site struct {
 	shop string
 	// name and engine describe the outbox. They are empty on the shop's own pages.
 	name, engine string
+	// builtin is set if the engine is from this module. Others can neither edit nor undo.
+	builtin bool
 }
 
 // newSite checks cfg.
@@ -153,6 +156,7 @@ func newSite(cfg Config) (site, error) {
 func (s *site) page(box *outbox.Outbox) *Page {
 	page := &Page{site: *s, box: box, given: box, sampler: sampler{every: s.every}}
 	page.name, page.engine = box.Tables().Prefix, box.Dialect().Name()
+	page.builtin = engine.Of(box).Has.Builtin
 	if schema := box.Tables().Schema; schema != "" {
 		page.name = schema + "." + page.name
 	}
@@ -189,11 +193,9 @@ func (s *site) routes(mux *http.ServeMux, below string, pageOf func(*http.Reques
 				return
 			}
 			ctx := r.Context()
-			// An action and its selection have no timeout: they use small transactions and end with the request.
-			// A search sets its own timeout.
-			if path != "act/{action}" && path != "find" {
+			if timeout := timeoutOf(method, path); timeout > 0 {
 				var cancel context.CancelFunc
-				ctx, cancel = context.WithTimeoutCause(ctx, patience, errSlow)
+				ctx, cancel = context.WithTimeoutCause(ctx, timeout, errSlow)
 				defer cancel()
 			}
 			if err := h(page, w, r.WithContext(ctx)); err != nil {
@@ -207,6 +209,7 @@ func (s *site) routes(mux *http.ServeMux, below string, pageOf func(*http.Reques
 	at("GET", "parked/{pos}/edit", (*Page).editForm)
 	at("POST", "parked/{pos}/edit", (*Page).confirmEdit)
 	at("GET", "find", (*Page).find)
+	at("GET", "undo", (*Page).undo)
 	at("GET", "replay", (*Page).replay)
 	at("GET", "controls", (*Page).controls)
 	at("GET", "audit", (*Page).audit)
@@ -217,6 +220,19 @@ func (s *site) routes(mux *http.ServeMux, below string, pageOf func(*http.Reques
 	}
 	mux.HandleFunc("GET "+s.path, func(w http.ResponseWriter, r *http.Request) { s.fail(w, r, errNotFound) })
 	return s.secured(http.NewCrossOriginProtection().Handler(mux))
+}
+
+// timeoutOf returns the timeout of a route, or 0 for none.
+func timeoutOf(method, path string) time.Duration {
+	switch {
+	case path == "act/{action}": // an action and its selection use small transactions, and end with the request
+		return 0
+	case path == "find": // a search sets its own
+		return 0
+	case method == "POST" && path == "parked/{pos}/edit":
+		return editPatience
+	}
+	return patience
 }
 
 // secured adds the security headers and access checks.
@@ -372,6 +388,7 @@ type view struct {
 	Engine string
 	Who    string
 	Acts   bool
+	Undoes bool
 	Data   any
 }
 
@@ -390,7 +407,7 @@ func (v view) With(data any) view {
 func (s *site) render(w http.ResponseWriter, r *http.Request, status int, page, title string, data any) {
 	v := view{
 		Title: title, Page: page, Root: s.path, Shop: s.shop, Name: s.name, Engine: s.engine,
-		Who: whoOf(r), Acts: s.auth.on(), Data: data,
+		Who: whoOf(r), Acts: s.auth.on(), Undoes: s.builtin, Data: data,
 	}
 	var b bytes.Buffer
 	if err := templates[page].ExecuteTemplate(&b, "layout.html", v); err != nil {

@@ -184,12 +184,12 @@ func TestReadOnly(t *testing.T) {
 			t.Errorf("%s offers to act, or does not say that it is read-only:\n%s", path, text)
 		}
 	}
-	for _, path := range []string{"/replay", "/act/requeue?all=1", "/act/discard?all=1", "/act/replay?all=1"} {
+	for _, path := range []string{"/undo", "/act/undo?all=1", "/replay", "/act/requeue?all=1", "/act/discard?all=1", "/act/replay?all=1"} {
 		if status, _, _ := c.ask(http.MethodGet, path, ""); status != http.StatusForbidden {
 			t.Errorf("%s: status %d, want 403", path, status)
 		}
 	}
-	for _, action := range []string{"requeue", "discard", "replay"} {
+	for _, action := range []string{"requeue", "discard", "undo", "replay"} {
 		if status, _, _ := c.confirm(action, "x", "y"); status != http.StatusForbidden {
 			t.Errorf("POST %s: status %d, want 403", action, status)
 		}

@@ -1,16 +1,21 @@
 package browser_test
 
 import (
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
+	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/ui"
 )
 
@@ -60,8 +65,8 @@ func TestBrowserEdit(t *testing.T) {
 	}
 }
 
-// An operator narrows a group of reasons, discards it, and undoes that.
-func TestBrowserDiscardAndUndo(t *testing.T) {
+// An operator narrows a group of reasons, discards it, and replays it.
+func TestBrowserDiscardAndReplay(t *testing.T) {
 	long.Nightly(t, "starts a browser")
 	const reason = "unknown currency\r\n\tin \"C:\\new\"\n"
 	box := uitest.NewBox(t, 2)
@@ -83,4 +88,94 @@ func TestBrowserDiscardAndUndo(t *testing.T) {
 	if got := uitest.Deliver(t, box); !slices.Equal(got, []string{reason, reason}) {
 		t.Errorf("delivered %q, want the group's two messages", got)
 	}
+}
+
+// reads waits until the page has a text.
+func (b *browser) reads(text string) {
+	b.Helper()
+	b.await(fmt.Sprintf("document.body.innerText.includes(%q)", text))
+}
+
+// expectStatus waits for the console message of a failed request, and keeps it from failing the test.
+func (b *browser) expectStatus(status int) {
+	b.Helper()
+	want := fmt.Sprint("status of ", status)
+	await.True(b.T, "a "+want, func() bool {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		i := slices.IndexFunc(b.wrong, func(text string) bool { return strings.Contains(text, want) })
+		if i >= 0 {
+			b.wrong = slices.Delete(b.wrong, i, i+1)
+		}
+		return i >= 0
+	})
+}
+
+// An operator who forgets to pause need not type the payload again.
+func TestBrowserEditRetry(t *testing.T) {
+	long.Nightly(t, "starts a browser")
+	box := uitest.NewBox(t, 1)
+	uitest.Put(t, box, outbox.Message{Topic: "orders", Key: "42", Type: "placed"})
+	uitest.Drain(t, box, func(relay.Message) error { return errors.New("timeout") })
+	b := browse(t, uitest.NewPage(t, box, ui.Config{Token: uitest.Token, AllowEdit: true}))
+	b.open("/parked/1")
+	b.press("Edit…")
+	b.do(chromedp.SendKeys("#payload", "corrected"))
+	b.press("Review")
+	b.expectStatus(http.StatusConflict)
+	b.reads("not dead or paused")
+	b.checkAccessible("the refusal")
+
+	if err := uitest.Operator(t, box, "an edit").Pause(t.Context(), outbox.Scope{Topic: "orders"}, 0); err != nil {
+		t.Fatal(err)
+	}
+	b.press("Review")
+	b.reads("an earlier try")
+	b.confirm("Edit 1 message")
+	b.open("/parked/1?payload=1")
+	b.reads("corrected")
+}
+
+// An undo takes a key that has gone on only by its link or its checkbox.
+func TestBrowserUndo(t *testing.T) {
+	long.Nightly(t, "starts a browser")
+	box := uitest.NewBox(t, 2)
+	delivers := func(want ...string) {
+		t.Helper()
+		if got := uitest.Deliver(t, box); !slices.Equal(got, want) {
+			t.Errorf("delivered %q, want %q", got, want)
+		}
+	}
+	for _, name := range []string{"a1", "b1", "b2", "c1", "c2"} {
+		uitest.Put(t, box, outbox.Message{Topic: "orders", Key: name[:1], Type: "placed", Payload: []byte(name)})
+	}
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	b := browse(t, uitest.NewPage(t, box, ui.Config{Token: uitest.Token}))
+	b.open("/parked")
+	b.press("Discard all dead")
+	b.reads("releases 2 newer messages")
+	b.confirm("Discard 3 messages")
+	delivers("b2", "c2")
+
+	b.press("Undo")
+	b.checkAccessible("the undo")
+	b.do(chromedp.SendKeys("[name=since]", "20h"))
+	b.press("Count them")
+	b.reads("gone on in 2 keys")
+	b.confirm("Undo 1 discard")
+	delivers("a1")
+
+	b.open("/find?key=b")
+	b.press("Undo…")
+	b.reads("nothing is selected")
+	b.checkAccessible("the empty undo")
+	b.press("Include the keys")
+	b.confirm("Undo 1 discard")
+	delivers("b1")
+
+	b.press("Undo")
+	b.do(chromedp.Click("[name=all]"), chromedp.Click("[name=reorder]"))
+	b.press("Count them")
+	b.confirm("Undo 1 discard")
+	delivers("c1")
 }

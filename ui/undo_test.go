@@ -1,0 +1,125 @@
+package ui_test
+
+import (
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
+	"github.com/outbox-suite/outbox/ui"
+)
+
+// discarded returns a page on which a1 and b1 were discarded. That has released a2, and c1 has expired.
+func discarded(t *testing.T) (client, *outbox.Outbox) {
+	t.Helper()
+	named := func(name string) outbox.Message {
+		return outbox.Message{Topic: "orders", Key: name[:1], Type: "placed", Payload: []byte(name)}
+	}
+	late := named("c1")
+	late.Deadline = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+	box := uitest.NewBox(t, 2)
+	uitest.Put(t, box, named("a1"), named("b1"), named("a2"), late)
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	c := client{t, uitest.NewPage(t, box, editing), "jo"}
+	c.sees(c.does("discard", "all=1"), "releases 1 newer message", "show its payload, and edit it")
+	return c, box
+}
+
+func delivers(t *testing.T, box *outbox.Outbox, want ...string) {
+	t.Helper()
+	if got := uitest.Deliver(t, box); !slices.Equal(got, want) {
+		t.Errorf("delivered %q, want %q", got, want)
+	}
+}
+
+func TestUndoReordersOnlyOnRequest(t *testing.T) {
+	c, box := discarded(t)
+	delivers(t, box, "a2")
+	c.sees(c.does("undo", "all=1"), "Undo 1 discard?", "gone on in 1 key", "leaves out 1 expired message", "outbox undo --all --limit 1<")
+	delivers(t, box, "b1")
+
+	text := c.get("/act/undo?all=1")
+	c.sees(text, "nothing is selected", "leaves 1 message discarded", "leaves out 1 expired message")
+	text = c.get(c.link(text, "Include the keys"))
+	c.sees(text, "may overwrite newer data", "outbox undo --all --reorder --limit 1<")
+	c.posts("/act/undo", "why=needed&order="+orderField.FindStringSubmatch(text)[1], http.StatusSeeOther)
+	delivers(t, box, "a1")
+	c.sees(c.get("/audit"), ">undo<", ">--all --reorder<", "needed")
+}
+
+func TestUndoReportsKeysThatWentOnMeanwhile(t *testing.T) {
+	c, box := discarded(t)
+	order, text := c.order("undo", "all=1")
+	c.sees(text, "Undo 2 discards?")
+	c.misses(text, "reorder")
+	delivers(t, box, "a2")
+	_, header, _ := c.confirm("undo", order, "why")
+	text = c.get(header.Get("Location"))
+	c.sees(text, "1 of the messages stayed discarded", "recovered 1 of 2 messages")
+	c.misses(text, "expired")
+	delivers(t, box, "b1")
+}
+
+func TestHintsKeepTheSearch(t *testing.T) {
+	c, box := discarded(t)
+	delivers(t, box, "a2")
+	c.page = uitest.NewShop(t, editing, ui.Member{Name: "a", Outbox: box})
+	c.sees(c.get(c.link(c.get("/outboxes/a/replay"), "an undo")), `action="/outboxes/a/act/undo"`)
+	text := c.get("/outboxes/a/act/replay?state=discarded")
+	c.sees(text, "Replay 3 messages?", "gone on in 1 key")
+	c.sees(c.get(c.link(text, "Undo instead")), "Undo 1 discard?", " --outbox a`")
+	for _, step := range []struct{ from, link, want string }{
+		{"undo?key=a", "Include the keys", "Undo 1 discard?"},
+		{"undo?all=1&limit=1", "Include the keys", "Undo 1 discard?"},
+		{"undo?key=c&reorder=1", "Replay instead", "Replay 1 message?"},
+		{"replay?key=a&state=discarded", "Undo instead", "nothing is selected"},
+	} {
+		c.sees(c.get(c.link(c.get("/outboxes/a/act/"+step.from), step.link)), step.want)
+	}
+}
+
+func TestLossIsOnlyDiscardedByName(t *testing.T) {
+	box := uitest.NewBox(t, 1)
+	ids := uitest.Put(t, box, outbox.Message{Topic: "orders", Type: frozen.LostType, Delay: frozen.LossDelay})
+	c := client{t, uitest.NewPage(t, box, editing), "jo"}
+	c.misses(c.get("/parked/1?payload=1"), "/edit", "--payload-file")
+	c.sees(c.get("/act/discard?state=scheduled"), "nothing is selected", "spares 1 notice", "fill in the id or the type")
+	c.sees(c.get("/act/discard?id="+ids[0].String()), "ends that alarm")
+}
+
+// outside is like an engine from another module.
+type outside struct{ dialect.Dialect }
+
+func (o outside) Bind(tables dialect.Tables) (dialect.Store, error) {
+	store, err := o.Dialect.Bind(tables)
+	auditor, _ := dialect.As[dialect.Auditor](store)
+	viewer, _ := dialect.As[dialect.Viewer](store)
+	return struct {
+		dialect.Store
+		dialect.Auditor
+		dialect.Viewer
+	}{store, auditor, viewer}, err
+}
+
+func TestOutsideEngineOnlyReplays(t *testing.T) {
+	box, id := uitest.StuckBox(t)
+	box, err := outbox.New(box.DB(), outside{box.Dialect()}, outbox.Config{Lanes: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := client{t, uitest.NewPage(t, box, editing), "jo"}
+	c.misses(c.get("/parked/1?payload=1"), "/edit")
+	c.does("discard", "all=1")
+	text := c.get(c.link(c.get("/find?id="+id.String()), "Replay…"))
+	c.sees(text, "Replay 1 message?", "cannot know")
+	c.misses(text+c.get("/replay"), "/undo")
+	for _, path := range []string{"/undo", "/act/undo?all=1"} {
+		if status, _, _ := c.ask(http.MethodGet, path, ""); status != http.StatusBadRequest {
+			t.Errorf("%s: status %d, want 400", path, status)
+		}
+	}
+}
