@@ -50,7 +50,7 @@ func (p *Operator) RequeueEdited(ctx context.Context, e Edit) error {
 	if strings.TrimSpace(p.why) == "" {
 		return invalidEdit("reason", "is empty: say why the payload changes")
 	}
-	_, err := (&editor{o: p.o, onlyDead: true}).apply(ctx, p, e)
+	_, err := (&editor{o: p.o, onlyDead: true}).apply(ctx, p, e, true)
 	return err
 }
 
@@ -202,12 +202,12 @@ func (l *editList) selection(ctx context.Context) *Selection {
 
 func (l *editList) applyAll(ctx context.Context, p *Operator) (total int, err error) {
 	slices.SortFunc(l.dead, func(a, b listedEdit) int { return cmp.Compare(a.seq, b.seq) })
-	for _, listed := range slices.Concat(l.others, l.dead) {
+	for i, listed := range slices.Concat(l.others, l.dead) {
 		payload, err := io.ReadAll(listed.payload)
 		if err != nil {
 			return total, fmt.Errorf("%s: read the temporary file: %w", ActionEdit, err)
 		}
-		n, err := l.apply(ctx, p, Edit{ID: listed.id, Payload: payload, OldSHA256: listed.oldHash[:]})
+		n, err := l.apply(ctx, p, Edit{ID: listed.id, Payload: payload, OldSHA256: listed.oldHash[:]}, i >= len(l.others))
 		total += n
 		if err != nil {
 			return total, fmt.Errorf("%w (id %s)", err, listed.id)

@@ -187,13 +187,14 @@ func TestEditRefusesBesideAnUnawareRelay(t *testing.T) {
 	}
 }
 
-func TestEditNoticesAResume(t *testing.T) {
+func TestEditNoticesChanges(t *testing.T) {
 	const resume = "DELETE FROM outbox_control"
 	for says, c := range map[string]struct {
 		statement string
 		edited    int
 	}{
 		"not dead or paused": {resume, 0},
+		"just changed":       {setParked + "state = 'dead' WHERE state = 'held'", 0},
 		"the old payload":    {"CREATE TRIGGER resume AFTER UPDATE OF payload ON outbox_parked BEGIN " + resume + "; END", 1},
 	} {
 		t.Run(says, func(t *testing.T) {

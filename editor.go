@@ -43,12 +43,16 @@ func (p *editPlan) state() string {
 	return frozen.Decode(frozen.Stored{State: p.Old.State, DueIn: p.Old.DueIn.V}).State
 }
 
-// apply makes an edit and records it. It returns 1 if the payload has changed, even with an error.
-func (ed *editor) apply(ctx context.Context, p *Operator, e Edit) (int, error) {
+// apply makes an edit and records it. The caller says whether it expects a dead message, and so a requeue.
+// It returns 1 if the payload has changed, even with an error.
+func (ed *editor) apply(ctx context.Context, p *Operator, e Edit, dead bool) (int, error) {
 	o := ed.o
 	plan, err := ed.plan(ctx, e)
 	if err != nil {
 		return 0, err
+	}
+	if dead != (plan.Old.State == Dead) {
+		return 0, wrongState(justChanged)
 	}
 	flags := fmt.Sprintf("--id %s (SHA-256 from %x to %x)", e.ID, sha256.Sum256(plan.Old.Payload), sha256.Sum256(plan.Payload))
 	return p.record(ctx, ActionEdit, flags, func() (int, error) {

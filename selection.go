@@ -52,7 +52,7 @@ type Order struct {
 	// Released counts the newer messages of the same keys that a discard lets go on.
 	Released int
 	// OvertakenKeys counts the keys that have gone on: a message of the undo or replay would follow a newer one.
-	// It includes the keys that an undo leaves out for that reason.
+	// An undo counts among all matches, also those that it leaves out for this reason or for its limit.
 	OvertakenKeys int
 	// Incomplete reports whether the count may be too low, as when relays keep no published messages.
 	Incomplete bool

@@ -55,7 +55,7 @@ func (p *Plan) Notes() (notes Notes) {
 		notes = append(notes, "cannot know all the keys that have gone on, because "+p.Order.Doubt+": messages may arrive out of order")
 	}
 	notes.Count(p.Spared.Overtaken, "message", "this leaves %s discarded for that reason: --reorder sends those too")
-	notes.Count(p.Spared.Expired, "expired message", "this leaves out %s: `outbox replay --state discarded` sends those too")
+	notes.Count(p.Spared.Expired, "expired message", "this leaves out %s: to send one anyway, give its --id to `outbox replay`")
 	notes.Count(p.Spared.Losses, "notice", "this leaves out %s of a loss: to raise an alarm again, "+nameLoss)
 	if p.q.Outcome == dialect.Discarded {
 		notes.Count(p.States[dialect.Expired], "expired message", "this also sends %s: `outbox undo` leaves those out")

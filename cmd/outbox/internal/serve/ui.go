@@ -26,7 +26,7 @@ Without credentials the page is read-only and available only on this machine. Se
 OUTBOX_UI_TOKEN, or OUTBOX_UI_USER and OUTBOX_UI_PASSWORD, or give --token-file or
 --password-file, to require a login. The page can then requeue, discard and replay.
 Each action shows a count first, asks for a reason, and is recorded in the audit. With
---allow-edit it can also replace a dead message's payload.
+--allow-edit it can also replace a parked message's payload.
 
 With --config the page lists the outboxes of a shop file, worst first, and finds an id
 in all of them.`,
@@ -43,7 +43,7 @@ in all of them.`,
 		s.scope.Flags(fs)
 		fs.StringVar(&s.listen, "listen", "127.0.0.1:8464", "the `address` to listen on, host:port; any but loopback requires a token or a password")
 		s.access.flags(fs)
-		fs.BoolVar(&s.allowEdit, "allow-edit", false, "let operators replace a dead message's payload; requires a token or a password")
+		fs.BoolVar(&s.allowEdit, "allow-edit", false, "let operators replace a parked message's payload; requires a token or a password")
 		fs.StringVar(&s.path, "path", "/", "the `path` of the page, behind a proxy that keeps it")
 		fs.StringVar(&s.cert, "cert", "", "a `file` with the certificate, for TLS")
 		fs.StringVar(&s.key, "key", "", "a `file` with the certificate's key")
