@@ -31,7 +31,7 @@ func (s *store) SQL() optional.SQL {
 			return "WITH source (" + columns + ") AS MATERIALIZED (" + query + ") SELECT " + columns + " FROM source" + keepErrorCodeSQL
 		},
 
-		ID: "uuid_send(t.id)", Key: "t.key", State: "t.state", Content: "lane, " + content,
+		ID: "uuid_send(t.id)", Key: "t.key", State: "t.state", Blocking: "blocking", Content: "lane, " + content,
 		Erase: `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: `headers <> ` + erased,
 		Held: func(insert func(columns, values string) error) error { return insert("state", "'held'") },
 		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {

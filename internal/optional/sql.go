@@ -45,6 +45,8 @@ type SQL struct {
 
 	// ID, Key and State select the id's bytes, the key, and the name of a parked row's state. The table's alias is t.
 	ID, Key, State string
+	// Blocking is the condition that a parked row blocks its key. The default is "blocking = 1".
+	Blocking string
 	// Content lists the columns that all three tables of messages have, separated by ", ". It may leave out seq and replay.
 	Content string
 	// BinaryReason is set if a reason is passed as bytes.
@@ -63,7 +65,7 @@ type SQL struct {
 	// Before and After hold the hints that make a search by key follow a table's order. Before follows the
 	// word SELECT, and After follows the table's alias, t.
 	Before, After map[dialect.Table]string
-	// Ordered does the same on a server without hints. It replaces Read and Write in a search by key.
+	// Ordered does the same on a server without hints. It replaces Read and Write in a search by key, and Read for a key's head.
 	Ordered Reader
 	// Hint is for a repair. It follows a table's alias in a SELECT, and the done table's name in an UPDATE.
 	Hint func(table dialect.Table, byID bool) string

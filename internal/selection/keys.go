@@ -72,9 +72,9 @@ func (s *Source) tallyDone(ctx context.Context, f dialect.Filter, from, until in
 	return nil
 }
 
-// tallyWaiting passes tallies of the keys' ready rows, and of their parked rows that match f, to visit. It skips
+// tallyWaiting passes tallies of the keys' ready and parked rows to visit. It skips
 // a tally that has no row after its key's place.
-func (s *Source) tallyWaiting(ctx context.Context, f dialect.Filter, keys places, visit func(Tally)) error {
+func (s *Source) tallyWaiting(ctx context.Context, keys places, visit func(Tally)) error {
 	ifPassed := func(t Tally) {
 		if keys.passed(t) {
 			visit(t)
@@ -97,7 +97,7 @@ func (s *Source) tallyWaiting(ctx context.Context, f dialect.Filter, keys places
 		}
 		left -= read
 		err = inParts(ctx, s, &s.lookups, byLane[lane], func(part []int64) error {
-			list, err := s.tables.TallyParked(ctx, f, lane, part)
+			list, err := s.tables.TallyParked(ctx, lane, part)
 			if err == nil {
 				visitAll(list, ifPassed)
 			}

@@ -36,7 +36,8 @@ func (o Order) ended(err error) (Order, error) {
 }
 
 // OrderOfDiscard counts the ready and held messages that follow those of a set, and are not in it. It skips a key whose
-// first message in the set is held, since an older one still blocks that key.
+// first message in the set is held, since an older one still blocks that key. The count may be too high for a key in
+// which another failed message stays.
 func (s *Source) OrderOfDiscard(ctx context.Context, set *Set) (order Order, err error) {
 	switch {
 	case set.Len == set.States[dialect.Scheduled]:
@@ -62,7 +63,7 @@ func (s *Source) OrderOfDiscard(ctx context.Context, set *Set) (order Order, err
 	if err != nil {
 		return order, err
 	}
-	err = s.tallyWaiting(ctx, dialect.Filter{States: []string{dialect.Held}}, first, func(t Tally) { followers[t.KeyHash] += t.Rows })
+	err = s.tallyWaiting(ctx, first, func(t Tally) { followers[t.KeyHash] += t.Followers })
 	for _, n := range followers {
 		order.Released += max(n, 0)
 	}
@@ -107,7 +108,7 @@ func (p *Plan) order(ctx context.Context) (order Order, err error) {
 	}
 	appends := p.Set == nil || !p.q.Undoes(p.Set)
 	if appends {
-		err = s.tallyWaiting(ctx, dialect.Filter{}, keys, count)
+		err = s.tallyWaiting(ctx, keys, count)
 	}
 	if err == nil {
 		err = s.tallyPublished(ctx, &p.q, since, mostDone, count)

@@ -25,36 +25,39 @@ type Rest struct {
 
 // RestOf finds out whether a relay can be sending a parked message. A relay reads only retries, shelved or not,
 // and the held messages behind those. The source must be full.
-func (s *Source) RestOf(ctx context.Context, m *dialect.Parked) (rest Rest, err error) {
-	f := dialect.Filter{States: []string{dialect.Retry, dialect.Shelved}}
-	switch m.State {
-	case dialect.Dead, dialect.Scheduled:
-		return rest, nil
-	case dialect.Held:
-		f.Key = m.Key
-	default:
-		f.IDs = [][16]byte{m.ID}
+func (s *Source) RestOf(ctx context.Context, m *dialect.Parked) (Rest, error) {
+	if m.State == dialect.Dead || m.State == dialect.Scheduled {
+		return Rest{}, nil
 	}
-	heads, err := s.tables.Lookup(ctx, dialect.ParkedTable, f)
-	if err != nil {
-		return rest, err
+	head, found, err := s.headOf(ctx, m)
+	if !found {
+		return Rest{Gone: true}, err
 	}
-	if len(heads) == 0 { // so a dead message holds it, unless a relay has just taken it
-		held, err := s.tables.Lookup(ctx, dialect.ParkedTable, dialect.Filter{IDs: [][16]byte{m.ID}, States: []string{dialect.Held}})
-		return Rest{Gone: len(held) == 0, BehindTried: true}, err
+	behind := head.Pos != m.Pos
+	if head.State == dialect.Dead {
+		return Rest{Gone: !behind, BehindTried: behind}, nil
 	}
 	state, err := control.Read(ctx, s.engine.Controller, s.db)
-	rest = Rest{ByPause: true, Stamp: state.Stamp()}
-	for i := range heads {
-		head := &heads[i]
-		if !slices.ContainsFunc(state.Rules, func(rule control.Rule) bool { return pauses(&rule, head) }) {
-			rest.Unpaused = head
-		}
-		if m.State == dialect.Held && ShowsTry(head.Reason) {
-			rest.BehindTried = true
-		}
+	rest := Rest{ByPause: true, Stamp: state.Stamp(), BehindTried: behind && ShowsTry(head.Reason)}
+	if !slices.ContainsFunc(state.Rules, func(rule control.Rule) bool { return pauses(&rule, &head) }) {
+		rest.Unpaused = &head
 	}
 	return rest, s.engine.UnlessAbsent(err)
+}
+
+// headOf returns the row that a held message waits for, or a retry's own row. There is none if the message has left.
+func (s *Source) headOf(ctx context.Context, m *dialect.Parked) (head Row, found bool, err error) {
+	var rows []Row
+	if m.State == dialect.Held {
+		rows, err = s.tables.Head(ctx, m.Lane, m.KeyHash.V)
+	} else {
+		rows, err = s.tables.Lookup(ctx, dialect.ParkedTable, dialect.Filter{IDs: [][16]byte{m.ID}, Pos: m.Pos})
+	}
+	if err != nil || len(rows) == 0 {
+		return head, false, err
+	}
+	head = rows[0]
+	return head, head.Seq <= m.Seq && head.State != dialect.Held, nil
 }
 
 // pauses reports whether a rule pauses a retry. Only the shelf shows that for a rule by destination.

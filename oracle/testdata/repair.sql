@@ -87,3 +87,25 @@ INSERT /*+ DISABLE_PARALLEL_DML */ INTO "SHOP"."OUTBOX_PARKED" (lane, id, topic,
 
 -- repair --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "SHOP"."OUTBOX_PARKED" (lane, id, topic, key, key_hash, type, content_type, created_at, revision, payload_empty, headers, payload, replay, seq, state) SELECT lane, id, topic, key, key_hash, type, content_type, created_at, revision, payload_empty, headers, payload, 1 + (SELECT MAX(o.replay) FROM "SHOP"."OUTBOX_DONE" o WHERE o.id = d.id), seq, 3 FROM "SHOP"."OUTBOX_DONE" d WHERE (done_at = TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:1 - 946684800000000) / 1000000, 'SECOND') AND pos = :2) AND (headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> HEXTORAW('657261736564')) ORDER BY d.seq, d.pos
+
+-- repair --
+SELECT p.id, p.lane, p.replay, p.seq, p.revision, p.topic, p.type, p.key, p.key_hash, (EXTRACT(DAY FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)), (EXTRACT(DAY FROM (p.parked_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.parked_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.parked_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.parked_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)), (EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)), p.pos, p.reason, CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END, (EXTRACT(DAY FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)), CASE WHEN (headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> HEXTORAW('657261736564')) THEN 0 ELSE 1 END FROM "SHOP"."OUTBOX_PARKED" p WHERE 1 = 1 AND blocking = 1 AND lane = :1 AND key_hash = :2 ORDER BY p.seq FETCH FIRST 1 ROWS ONLY
+
+-- repair --
+SELECT d.pos, d.headers FROM "SHOP"."OUTBOX_DONE" d WHERE 1 = 1
+    AND (d.id IN (:1))
+    AND (headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> HEXTORAW('657261736564'))
+
+-- repair --
+SELECT COALESCE(r.key_hash, 0), r.seq, 1 FROM "SHOP"."OUTBOX" r WHERE 1 = 1 AND lane = :1 AND seq > :2 ORDER BY r.lane, r.seq FETCH FIRST 9 ROWS ONLY
+
+-- repair --
+SELECT key_hash, MAX(seq), SUM(CASE WHEN CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'held' THEN 1 ELSE 0 END) FROM "SHOP"."OUTBOX_PARKED" p WHERE 1 = 1 AND lane = :1 AND key_hash IN (:2, :3) AND seq IS NOT NULL GROUP BY key_hash
+
+-- repair --
+SELECT key_hash, MAX(seq), 0 FROM "SHOP"."OUTBOX_DONE" d WHERE 1 = 1
+    AND d.lane = :1
+    AND d.key_hash = :2
+    AND d.key = :3
+    AND d.outcome = :4
+    AND (headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> HEXTORAW('657261736564')) AND done_at >= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:5 - 946684800000000) / 1000000, 'SECOND') AND done_at < TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:6 - 946684800000000) / 1000000, 'SECOND') AND key_hash IS NOT NULL AND seq IS NOT NULL GROUP BY key_hash

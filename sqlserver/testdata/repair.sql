@@ -97,3 +97,25 @@ FROM OPENJSON(@p1) WITH (key_hash bigint '$.k', head bigint '$.h') AS n
 INNER LOOP JOIN [shop].[outbox_parked] AS p WITH (FORCESEEK, INDEX ([outbox_parked_blocked]))
    ON p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash AND p.seq > n.head
 WHERE p.state = 'retry'
+
+-- repair --
+SELECT TOP (1) p.id, p.lane, p.replay, p.seq, p.revision, p.topic, p.type, p.[key], p.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.created_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.parked_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CAST(SYSUTCDATETIME() AS datetime2(6))), p.pos, p.reason, p.state, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.available_at), CASE WHEN headers <> 0x657261736564 THEN 0 ELSE 1 END FROM [shop].[outbox_parked] AS p WHERE 1 = 1 AND blocking = 1 AND lane = @p1 AND key_hash = @p2 ORDER BY p.seq
+
+-- repair --
+SELECT d.pos, d.headers FROM [shop].[outbox_done] AS d WHERE 1 = 1
+      AND d.id IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(@p1) WITH (id varchar(32) '$.i') AS i)
+      AND headers <> 0x657261736564
+
+-- repair --
+SELECT TOP (9) COALESCE(r.key_hash, 0), r.seq, 1 FROM [shop].[outbox] AS r WITH (READPAST, ROWLOCK, READCOMMITTEDLOCK) WHERE 1 = 1 AND lane = @p1 AND seq > @p2 ORDER BY r.lane, r.seq
+
+-- repair --
+SELECT key_hash, MAX(seq), SUM(CASE WHEN p.state = 'held' THEN 1 ELSE 0 END) FROM [shop].[outbox_parked] AS p WHERE 1 = 1 AND lane = @p1 AND key_hash IN (@p2, @p3) AND seq IS NOT NULL GROUP BY key_hash
+
+-- repair --
+SELECT key_hash, MAX(seq), 0 FROM [shop].[outbox_done] AS d WHERE 1 = 1
+      AND d.lane = @p1
+      AND d.key_hash = @p2
+      AND d.[key] = @p3 AND DATALENGTH(d.[key]) = DATALENGTH(@p3)
+      AND d.outcome = 'published'
+      AND headers <> 0x657261736564 AND done_at >= CAST(DATEADD(microsecond, CAST(@p4 % 1000000 AS int), DATEADD(second, CAST(@p4 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p4 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at < CAST(DATEADD(microsecond, CAST(@p5 % 1000000 AS int), DATEADD(second, CAST(@p5 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p5 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND key_hash IS NOT NULL AND seq IS NOT NULL GROUP BY key_hash

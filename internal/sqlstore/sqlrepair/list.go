@@ -32,10 +32,21 @@ type Row struct {
 // MayExpire reports whether a deadline or a TTL applies to the row.
 func (r *Row) MayExpire() bool { return r.Replay == 0 && (r.Revision == 0 || !r.Key.Valid) }
 
-// Lookup returns all rows of a table that match f, in any order. The filter must have ids, or a key for parked rows.
+// Lookup returns all rows of a table that match f, in any order. The filter must have ids.
 func (t *Tables) Lookup(ctx context.Context, table dialect.Table, f dialect.Filter) ([]Row, error) {
 	rest, b := t.matching(table, f)
 	return t.list(ctx, table, rest, b, math.MaxInt32)
+}
+
+// Head returns the first parked row that blocks a key hash, if there is one.
+func (t *Tables) Head(ctx context.Context, lane int, key int64) (list []Row, err error) {
+	rest, b := t.matching(dialect.ParkedTable, dialect.Filter{})
+	rest += " AND " + t.e.Blocking + " AND lane = " + b.value(int64(lane)) + " AND key_hash = " + b.value(key) + " ORDER BY p.seq"
+	err = t.e.Ordered(ctx, t.db, func(tx *sql.Tx) error {
+		list, err = t.rows(ctx, tx, dialect.ParkedTable, rest, b, 1)
+		return err
+	})
+	return list, err
 }
 
 // Ready returns up to limit matching rows of a lane with seq above after, in seq order.
@@ -140,7 +151,7 @@ func (t *Tables) list(ctx context.Context, table dialect.Table, rest string, b *
 // rows selects up to limit rows. The argument rest is the statement from the word FROM on.
 func (t *Tables) rows(ctx context.Context, tx *sql.Tx, table dialect.Table, rest string, b *binds, limit int) (list []Row, err error) {
 	columns := t.columns(table)
-	what := strings.ReplaceAll(strings.Join(columns, ", "), "t.", alias(table)+".")
+	what := aliased(strings.Join(columns, ", "), table)
 	err = sqlstore.Each(ctx, tx, func(rows *sql.Rows) error {
 		r, err := scan(rows, len(columns))
 		list = append(list, r)

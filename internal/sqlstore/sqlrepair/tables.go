@@ -19,6 +19,10 @@ type Tables struct {
 // New returns the tables that e describes.
 func New(e optional.SQL, db dialect.DB) *Tables {
 	e.Limit = cmp.Or(e.PageLimit, e.Limit)
+	e.Blocking = cmp.Or(e.Blocking, "blocking = 1")
+	if e.Ordered == nil {
+		e.Ordered = e.Read
+	}
 	return &Tables{e, db}
 }
 
@@ -72,6 +76,11 @@ func join[T any](list []T, separator string, format func(T) string) string {
 
 // alias returns a table's alias.
 func alias(table dialect.Table) string { return string(table[:1]) }
+
+// aliased replaces the alias t with a table's own.
+func aliased(text string, table dialect.Table) string {
+	return strings.ReplaceAll(text, "t.", alias(table)+".")
+}
 
 // from returns a FROM clause.
 func (t *Tables) from(table dialect.Table) string {

@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 )
 
-// RepairStatements is like [Fixture.MoveStatements] for the statements that list messages and undo a discard.
+// RepairStatements is like [Fixture.MoveStatements] for the statements that list messages, tally keys and undo a discard.
 func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.Helper()
 	delayed := Message("a", Key(0))
@@ -43,6 +43,16 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	restored, err := tables.Restore(ctx, lane, done)
 	f.OK(err)
 	f.Is("restored rows", restored, 2)
+
+	rows(tables.Head(ctx, lane, 1))
+	_, err = tables.Deadlines(ctx, [][16]byte{delayed.ID})
+	f.OK(err)
+	_, err = tables.TallyReady(ctx, lane, 0, 9)
+	f.OK(err)
+	_, err = tables.TallyParked(ctx, lane, []int64{1, 2})
+	f.OK(err)
+	_, err = tables.TallyDone(ctx, dialect.Filter{Key: delayed.Key, Outcome: dialect.Published}, 0, all.Until)
+	f.OK(err)
 	return f.listing("repair", executed()[before:])
 }
 
