@@ -21,10 +21,12 @@ func (f *Fixture) parkedRow(topic string) *dialect.Parked {
 	return &list[0]
 }
 
-// edit gives a row the headers {"a":"ä"} and a new payload.
+const editedHeaders = `{"a":"ä"}`
+
+// edit gives a row editedHeaders and a new payload.
 func (f *Fixture) edit(old *dialect.Parked, payload []byte) error {
 	editor, _ := dialect.As[optional.Builtin](f.Store)
-	return editor.Edit(f.Context(), f.DB, &optional.Edit{Old: old, Headers: `{"a":"ä"}`, Payload: payload})
+	return editor.Edit(f.Context(), f.DB, &optional.Edit{Old: old, Headers: editedHeaders, Payload: payload})
 }
 
 // checkEdit replaces missing, empty and other payloads. The owner prepares the messages.
@@ -38,7 +40,7 @@ func (f *Fixture) checkEdit(owner *Fixture) {
 	owner.park(owner.Claim(1, "me"), "a:dead* b:held c:dead d:dead e:retry* f:dead")
 	for i, size := range map[int]int{0: 1, 2: 20000, 3: 2} {
 		m := &messages[i]
-		m.Headers = `{"a":"ä"}`
+		m.Headers = editedHeaders
 		m.Payload = bytes.Repeat([]byte{0, 255, '\\', '\''}, size)
 		old := f.parkedRow(m.Topic)
 		f.OK(f.edit(old, m.Payload))
@@ -50,6 +52,32 @@ func (f *Fixture) checkEdit(owner *Fixture) {
 	}
 	f.Invariant()
 	f.Is("parked", f.Parked(), "[a:retry* b:held c:retry d:retry* e:held f:dead]")
+	owner.Clear()
+}
+
+// checkEditInPlace checks that an edit changes only the content of a message that is not dead. The owner prepares the messages.
+func (f *Fixture) checkEditInPlace(owner *Fixture) {
+	messages := append(lettered("a1 a2 b1 b2 x"), delayed(time.Hour, Message("later", Key(0))))
+	owner.Insert(messages...)
+	lease := owner.Claim(1, "me")
+	owner.shelve(lease, 1, "b1")
+	owner.park(lease, "a1:retry* a2:held b2:held x:retry")
+	places := func() []string {
+		return owner.dump("{parked}", "pos, seq, state, blocking, attempts, reason{, extra}", "created_at", "parked_at", "available_at")
+	}
+	before := places()
+	for _, m := range messages {
+		f.OK(f.edit(f.parkedRow(m.Topic), []byte(m.Topic)))
+	}
+	for _, m := range messages {
+		m.Headers, m.Payload = editedHeaders, []byte(m.Topic)
+		f.Is("the content is right in "+m.Topic, Same(f.parkedRow(m.Topic).Message, m), true)
+	}
+	f.Is("places, states and times", places(), before)
+
+	held := f.parkedRow("a2")
+	owner.Discard(byTopic("a1"), 1)
+	f.Is("the edit of a message that was released", f.edit(held, []byte("late")), optional.ErrChanged)
 	owner.Clear()
 }
 
@@ -90,9 +118,13 @@ func testEditTooLate(f *Fixture) {
 func (f *Fixture) pendingEdit() func() (bool, error) {
 	f.Insert(Message("a", Key(0)))
 	f.park(f.Claim(1, "me"), "a:dead*")
-	old := f.parkedRow("a")
+	return f.tryEdit(f.parkedRow("a"), "new")
+}
+
+// tryEdit returns a function that reports whether it could edit a row.
+func (f *Fixture) tryEdit(old *dialect.Parked, payload string) func() (bool, error) {
 	return f.insist(func() (bool, error) {
-		err := f.edit(old, []byte(Random()))
+		err := f.edit(old, []byte(payload))
 		if errors.Is(err, optional.ErrChanged) {
 			return false, nil
 		}

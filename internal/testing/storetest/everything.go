@@ -151,6 +151,7 @@ func (f *Fixture) Everything() {
 	f.checkControls()
 	f.checkUndo()
 	f.checkEdit(f)
+	f.checkKeyOrder(f)
 	f.checkRevisions()
 	f.CheckRoster()
 	f.CheckReports()

@@ -26,9 +26,13 @@ type As = func(ctx context.Context, tables dialect.Tables, roles ...conformance.
 const (
 	earlierOperator conformance.Role = "earlier"
 	earlierRelay    conformance.Role = "former"
+	// controlOperator is earlierOperator with the grant on the table of controls.
+	controlOperator conformance.Role = "middle"
 )
 
-var earlier = map[conformance.Role]conformance.Role{earlierOperator: conformance.Operator, earlierRelay: conformance.Relay}
+var earlier = map[conformance.Role]conformance.Role{
+	earlierOperator: conformance.Operator, controlOperator: conformance.Operator, earlierRelay: conformance.Relay,
+}
 
 // parkedGrant matches the operator's INSERT on the parked table.
 var parkedGrant = regexp.MustCompile(`(?i)INSERT, (UPDATE, DELETE ON \S*parked\S* TO outbox_operator)`)
@@ -100,7 +104,10 @@ func (u Users) As(t *testing.T, e *Engine, dsn string) As {
 		script := store.(dialect.Granter).Grants()
 		if i := slices.IndexFunc(roles, func(r conformance.Role) bool { return earlier[r] != "" }); i >= 0 {
 			m := readyGrant.FindStringSubmatch(script)
-			script = controlGrant.ReplaceAllString(strings.Replace(script, m[0], "INSERT"+m[1], 1), "")
+			script = strings.Replace(script, m[0], "INSERT"+m[1], 1)
+			if roles[i] != controlOperator {
+				script = controlGrant.ReplaceAllString(script, "")
+			}
 			script = parkedGrant.ReplaceAllString(script, "$1")
 			roles = []conformance.Role{earlier[roles[i]]}
 		}
@@ -166,10 +173,13 @@ func (f *Fixture) CheckRoles(as As) {
 	f.subtest("edit", func(f *Fixture) {
 		operator := f.Role(as, earlierOperator)
 		operator.checkEdit(f)
+		operator.checkEditInPlace(f)
 		operator.checkEditAudit(f)
 	})
+	f.subtest("undo without parking", func(f *Fixture) { f.checkUndoWithoutParking(as) })
 	f.subtest("discard", func(f *Fixture) { f.checkDiscardGrants(as) })
 	f.subtest("undo", func(f *Fixture) { f.checkUndoGrants(as) })
+	f.subtest("order", func(f *Fixture) { f.Role(as, conformance.Operator).checkKeyOrder(f) })
 	f.subtest("controls", func(f *Fixture) { f.checkControlGrants(as) })
 	f.subtest("receiver", func(f *Fixture) { f.checkConsumer(as) })
 	f.subtest("erase", func(f *Fixture) { f.Role(as, conformance.Operator).checkErase(f) })

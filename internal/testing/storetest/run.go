@@ -13,7 +13,7 @@ import (
 var ownTables = []string{
 	"EditDuringMove", "EraseDuringMove", "Identity", "MoveHoldsLanes", "NewerSchema", "Reports", "Stamp", // they change the schema
 	"Discard", "ParkedFilters", "Purge", "SettleMoves", // they expect sequences to start at 1
-	"ShelfCostFlat", // deleted rows would count
+	"KeyCostFlat", "ShelfCostFlat", // deleted rows would count
 }
 
 // Run runs the suite. It calls unmigrated for a new outbox without tables.

@@ -2,7 +2,6 @@ package storetest
 
 import (
 	"database/sql"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -204,12 +203,7 @@ func testShelvedAreNoRetries(f *Fixture) {
 // testShelfCostFlat triples the rows on a shelf. No call may read much more for that.
 func testShelfCostFlat(f *Fixture) {
 	ctx, c, meter := f.Context(), f.controller(), f.Store.(optional.Builtin)
-	conn, err := f.DB.Conn(ctx)
-	f.OK(err)
-	defer conn.Close()
-	if _, err := meter.Reads(ctx, conn, "{parked}", func() {}); err != nil && !errors.Is(err, optional.ErrCounterReset) {
-		f.Skip("the server does not count reads: ", err)
-	}
+	conn := f.metered()
 	const full = 4
 	lease, keys := f.Claim(1, "me"), 0
 	fill := func(shelf, n int) {
@@ -243,18 +237,9 @@ func testShelfCostFlat(f *Fixture) {
 	// measure returns the least of three counts for each call, and leaves nothing due.
 	measure := func() (reads []int64) {
 		for _, call := range calls {
-			var counts []int64
-			f.Await("three counts of "+call.name, func() bool { //nolint:contextcheck // the fixture has the same context
-				n, err := meter.Reads(ctx, conn, "{parked}", func() { f.OK(call.do()) })
-				if !errors.Is(err, optional.ErrCounterReset) {
-					f.OK(err)
-					counts = append(counts, n)
-				}
-				return len(counts) == 3
-			})
-			reads = append(reads, slices.Min(counts))
+			reads = append(reads, f.parkedReads(conn, call.name, call.do))
 		}
-		f.Exec(`DELETE FROM {parked} WHERE available_at < ` + f.fromNow(day)) //nolint:contextcheck // likewise
+		f.Exec(`DELETE FROM {parked} WHERE available_at < ` + f.fromNow(day))
 		return reads
 	}
 	batch, _ := strconv.Atoi(sqlstore.WaitParked)
