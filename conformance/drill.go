@@ -32,6 +32,7 @@ type drill struct {
 	deployed time.Time // the time of the "bad deploy", by the database's clock
 	keys     int
 	pools    []*sql.DB // one for each relay
+	running  []*process
 	journal  []string
 	// differs says how the outbox last differed from the model.
 	differs string
@@ -207,6 +208,9 @@ func (d *drill) compareParked() string {
 		}
 		if p.State != it.state || !d.onTime(it, p, asked) {
 			return fmt.Sprintf("message %v of key %q is %s and due in %v, want it %s at its old time", it.ID, it.Key, p.State, p.DueIn.V, it.state)
+		}
+		if !bytes.Equal(p.Payload, it.Payload) {
+			return fmt.Sprintf("message %v of key %q has a wrong payload", it.ID, it.Key)
 		}
 		it.pos = p.Pos
 		missing = slices.Delete(missing, at, at+1)

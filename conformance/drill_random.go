@@ -43,12 +43,19 @@ func (d *drill) traffic() []outbox.Message {
 	return messages
 }
 
+// candidates returns the messages in the states, or all if there are none.
+func (d *drill) candidates(states ...string) []*item {
+	if found := d.model.find(everything, states...); len(found) > 0 {
+		return found
+	}
+	return d.model.items
+}
+
+func (d *drill) randomItem(states ...string) *item { return oneOf(d, d.candidates(states...)...) }
+
 // randomFilter returns a filter for the states. It starts from a message, so that it rarely selects nothing.
 func (d *drill) randomFilter(states ...string) outbox.Filter {
-	candidates := d.model.find(everything, states...)
-	if len(candidates) == 0 {
-		candidates = d.model.items
-	}
+	candidates := d.candidates(states...)
 	like := oneOf(d, candidates...)
 	f := outbox.Filter{All: true, States: states}
 	for range d.rand.IntN(3) {
@@ -94,6 +101,10 @@ func (d *drill) randomRequeue() repair {
 
 func (d *drill) randomDiscard() repair {
 	return d.discardOf(d.waitingFilter(waitingStates...), d.randomLimit())
+}
+
+func (d *drill) randomUndo() repair {
+	return d.undoOf(d.randomFilter(outbox.Discarded), d.randomLimit(), d.oneIn(3))
 }
 
 // randomCopy returns a replay with new ids. It is small, so that the outbox does not keep doubling.

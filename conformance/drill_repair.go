@@ -3,18 +3,20 @@ package conformance
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/outbox-suite/outbox"
 )
 
-// A repair is a requeue, a discard or a replay, for both the outbox and the model.
+// A repair is a requeue, a discard, an undo or a replay, for both the outbox and the model.
 type repair struct {
 	name   string
 	filter outbox.Filter
 	limit  int
 
-	choose      func(context.Context, outbox.Filter, int) (*outbox.Selection, error)
+	choose func(context.Context, outbox.Filter, int) (*outbox.Selection, error)
+	// These are nil for a repair that always needs a selection.
 	dryRun, act func(context.Context, outbox.Filter, int) (int, error)
 
 	// matches holds the model's messages, in the order in which a limit takes them.
@@ -22,6 +24,8 @@ type repair struct {
 	// still reports whether the repair takes a message that was selected earlier.
 	still  func(now, then *item) bool
 	change func(*item)
+	// checkOrder, if set, checks what a selection of these messages says about their keys.
+	checkOrder func(outbox.Order, []*item)
 }
 
 func unchanged(now, then *item) bool { return now.changed == then.changed }
@@ -61,7 +65,7 @@ func (d *drill) discardOf(f outbox.Filter, limit int) repair {
 	return repair{
 		name: "discard", filter: f, limit: limit,
 		choose: d.operator.SelectDiscard, dryRun: d.operator.Discardable, act: d.operator.Discard,
-		matches: matches, change: d.model.discard,
+		matches: matches, change: d.model.discard, checkOrder: d.checkReleased,
 		still: func(now, then *item) bool {
 			if then.in(outbox.Dead) {
 				return unchanged(now, then)
@@ -70,6 +74,42 @@ func (d *drill) discardOf(f outbox.Filter, limit int) repair {
 		},
 	}
 }
+
+func (d *drill) checkReleased(got outbox.Order, discarded []*item) {
+	if !d.builtIn {
+		placed := slices.ContainsFunc(discarded, func(it *item) bool { return !it.in(outbox.Scheduled) })
+		d.same("the order of a discard", got, outbox.Order{Incomplete: placed})
+		return
+	}
+	least, most := d.model.released(discarded)
+	d.same("the order of a discard", got, outbox.Order{Released: min(max(got.Released, least), most)})
+}
+
+func (d *drill) checkOvertaken(got outbox.Order, undone []*item) {
+	d.same("the order of an undo", got, outbox.Order{OvertakenKeys: d.model.overtakenKeys(undone)})
+}
+
+// undoOf returns an undo. It spares late messages, and without reorder those whose key has gone on.
+func (d *drill) undoOf(f outbox.Filter, limit int, reorder bool) repair {
+	timely := slices.DeleteFunc(d.model.find(f, outbox.Discarded), d.model.overdue)
+	slices.SortStableFunc(timely, byDelay)
+	spared := func(it *item) bool { return !reorder && d.model.overtaken(it) }
+	r := repair{
+		name: fmt.Sprint("undo --reorder=", reorder), filter: f,
+		choose: func(ctx context.Context, f outbox.Filter, limit int) (*outbox.Selection, error) {
+			return d.operator.SelectUndo(ctx, f, outbox.UndoOptions{Limit: limit, Reorder: reorder})
+		},
+		matches: slices.DeleteFunc(slices.Clone(timely), spared), change: d.model.undo,
+		still:      func(now, then *item) bool { return unchanged(now, then) && !spared(now) },
+		checkOrder: func(got outbox.Order, _ []*item) { d.checkOvertaken(got, timely) },
+	}
+	if f.Key != "" { // only a key's messages have an order
+		r.limit = limit
+	}
+	return r
+}
+
+func byDelay(a, b *item) int { return cmp.Compare(a.Delay, b.Delay) }
 
 // replayOf returns a replay of the messages in f's only state.
 func (d *drill) replayOf(f outbox.Filter, limit int, newIDs bool) repair {
@@ -90,7 +130,7 @@ func (d *drill) replayOf(f outbox.Filter, limit int, newIDs bool) repair {
 		slices.SortFunc(r.matches, func(a, b *item) int { return cmp.Compare(a.changed, b.changed) })
 	} else {
 		r.matches = d.model.find(f, state, outbox.Expired)
-		slices.SortStableFunc(r.matches, func(a, b *item) int { return cmp.Compare(a.Delay, b.Delay) })
+		slices.SortStableFunc(r.matches, byDelay)
 	}
 	if f.Key != "" { // only a key's messages have an order
 		r.limit = limit
@@ -104,6 +144,7 @@ func (d *drill) replayOf(f outbox.Filter, limit int, newIDs bool) repair {
 		r.name, r.change = "replay --new-ids", d.model.recoverAsCopy
 	case state != outbox.Published && d.builtIn:
 		r.change = d.model.undo
+		r.checkOrder = d.checkOvertaken
 	}
 	return r
 }
@@ -114,15 +155,38 @@ func (d *drill) count(r repair) []*item {
 		r.matches = r.matches[:min(r.limit, len(r.matches))]
 	}
 	d.log("%s %v --limit %d (%d messages)", r.name, r.filter, r.limit, len(r.matches))
+	if r.dryRun == nil {
+		return r.matches
+	}
 	n, err := r.dryRun(d.ctx, r.filter, r.limit)
 	d.must(err, "count for a %s", r.name)
 	d.same("the dry run of a "+r.name, n, len(r.matches))
 	return r.matches
 }
 
-// atOnce runs a repair in one call.
+// selection makes and checks a repair's selection. The caller must close it.
+func (d *drill) selection(r repair, selected []*item) *outbox.Selection {
+	s, err := r.choose(d.ctx, r.filter, r.limit)
+	d.must(err, "select for a %s", r.name)
+	d.same("the selection of a "+r.name, s.Len(), len(selected))
+	if r.checkOrder != nil {
+		r.checkOrder(s.Order(), selected)
+	}
+	return s
+}
+
+// atOnce runs a repair right after its dry run, in one call if there is one.
 func (d *drill) atOnce(r repair) {
 	selected := d.count(r)
+	var s *outbox.Selection
+	if r.checkOrder != nil {
+		s = d.selection(r, selected)
+		defer s.Close()
+	}
+	if r.act == nil {
+		operator := d.operatorOf(d.operator)
+		r.act = func(ctx context.Context, _ outbox.Filter, _ int) (int, error) { return operator.Apply(ctx, s) }
+	}
 	d.predict(func() {
 		for _, it := range selected {
 			r.change(it)
@@ -137,14 +201,12 @@ func (d *drill) atOnce(r repair) {
 // confirmed selects a repair's messages, calls meanwhile, and applies the selection while a producer writes.
 func (d *drill) confirmed(r repair, meanwhile func()) {
 	selected := d.count(r)
-	s, err := r.choose(d.ctx, r.filter, r.limit)
-	d.must(err, "select for a %s", r.name)
+	s := d.selection(r, selected)
 	defer s.Close()
 	then := make(map[*item]*item)
 	for _, it := range selected {
 		then[it] = new(*it)
 	}
-	d.same("the selection of a "+r.name, s.Len(), len(selected))
 
 	d.pass(0) // the database's clock must tell what follows from what was selected
 	meanwhile()

@@ -1,10 +1,8 @@
 package conformance
 
 import (
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/google/uuid"
@@ -24,8 +22,8 @@ func (d *drill) round() {
 	}
 	steps := []func(){traffic, traffic}
 	if d.builtIn {
-		steps = append(steps, d.edit, d.togglePause)
-		repairs = append(repairs, d.randomCopy, func() repair { return d.randomReplay(outbox.Expired) })
+		steps = append(steps, d.randomEdits, d.togglePause)
+		repairs = append(repairs, d.randomUndo, d.randomCopy, func() repair { return d.randomReplay(outbox.Expired) })
 	}
 	for _, next := range repairs {
 		steps = append(steps, func() { d.atOnce(next()) })
@@ -68,7 +66,8 @@ func (d *drill) startRelays() {
 	d.log("start the relays")
 	d.predict(func() { d.model.stopped = false })
 	for _, db := range d.pools {
-		d.startWith(relayWith{db: db, config: func(c *relay.Config) { c.RetryMax, c.MaxAttempts = farOff, 1000 }})
+		p := d.startWith(relayWith{db: db, config: func(c *relay.Config) { c.RetryMax, c.MaxAttempts = farOff, 1000 }})
+		d.running = append(d.running, p)
 	}
 	d.agree()
 }
@@ -76,6 +75,7 @@ func (d *drill) startRelays() {
 func (d *drill) haltRelays() {
 	d.log("stop the relays")
 	d.stopRelays()
+	d.running = nil
 	d.model.stopped = true
 }
 
@@ -114,33 +114,6 @@ func itemIDs(items []*item) (ids uuid.UUIDs) {
 		ids = append(ids, it.ID)
 	}
 	return ids
-}
-
-// edit tries to edit a random message, which works only if it is dead, and then a dead one.
-func (d *drill) edit() {
-	operator := d.operatorOf(d.operator)
-	payload := d.message("").Payload
-	other := oneOf(d, d.model.items...)
-	if !other.in(outbox.Dead) {
-		err := operator.RequeueEdited(d.ctx, outbox.Edit{ID: other.ID, Payload: payload})
-		if !errors.Is(err, outbox.ErrNotDead) {
-			d.fail("the edit of a %s message returned %v, want ErrNotDead", other.state, err)
-		}
-	}
-	dead := d.model.find(everything, outbox.Dead)
-	if len(dead) == 0 {
-		return
-	}
-	it := oneOf(d, dead...)
-	d.log("edit %v", it.ID)
-	d.predict(func() {
-		edits, _ := strconv.Atoi(it.Headers[outbox.HeaderEdited]) // 0 without the header
-		it.Headers[outbox.HeaderEdited] = strconv.Itoa(edits + 1)
-		it.Payload = payload
-		d.model.requeue(it)
-	})
-	d.must(operator.RequeueEdited(d.ctx, outbox.Edit{ID: it.ID, Payload: payload}), "edit")
-	d.agree()
 }
 
 // togglePause pauses or resumes a topic. It restarts the relays, which is quicker than to await their confirmation.
@@ -197,11 +170,12 @@ func (d *drill) repairBacklog() {
 	d.write(slices.Concat(d.newKey(), d.traffic()))
 	d.atOnce(d.discardOf(outbox.Filter{Type: "paid", States: []string{outbox.Ready, outbox.Held}}, 0))
 	d.write(d.traffic())
-	d.atOnce(d.randomReplay(outbox.Discarded))
+	d.editEach(d.randomItem(outbox.Ready))
+	d.atOnce(oneOf(d, d.randomReplay(outbox.Discarded), d.randomUndo()))
 	d.confirmed(d.randomDiscard(), d.startRelays)
 }
 
-// expireByAge sets a longest age that all messages exceed, and requeues the failed ones.
+// expireByAge sets a longest age that all messages exceed, requeues the failed ones, and undoes the discards.
 func (d *drill) expireByAge() {
 	const age = time.Second
 	d.haltRelays()
@@ -215,6 +189,7 @@ func (d *drill) expireByAge() {
 	d.model.aged = true
 	d.startRelays()
 	d.atOnce(d.requeueOf(inStates(outbox.Dead, outbox.Retry), 0))
+	d.atOnce(d.undoOf(everything, 0, true))
 	d.list()
 }
 

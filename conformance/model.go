@@ -1,8 +1,10 @@
 package conformance
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -36,6 +38,8 @@ type item struct {
 	recent        bool // it was enqueued since the "bad deploy"
 	// The database has read its clock for the delay between these times.
 	before, after time.Time
+	// place is the number of the change that put it at the end of its key. publishedFrom is its place when it was last published.
+	place, publishedFrom int
 	// pos is the message's place in the last listing.
 	pos int64
 }
@@ -62,6 +66,8 @@ func (it *item) queue() any {
 }
 
 func (it *item) mayExpire() bool { return it.replays == 0 && it.Revision == 0 }
+
+func (m *model) overdue(it *item) bool { return it.mayExpire() && (m.aged || !it.Deadline.IsZero()) }
 
 func (it *item) matches(f outbox.Filter) bool {
 	switch {
@@ -91,8 +97,9 @@ func (m *model) set(it *item, state string) {
 	it.state = state
 	it.changed = m.changes
 	it.due = false
-	if state == outbox.Published && it.published == 0 {
-		it.published = m.changes
+	if state == outbox.Published {
+		it.published = cmp.Or(it.published, m.changes)
+		it.publishedFrom = it.place
 	}
 }
 
@@ -105,6 +112,7 @@ func (m *model) enqueue(it *item) {
 	} else {
 		m.set(it, outbox.Ready)
 	}
+	it.place = m.changes
 }
 
 func (m *model) requeue(it *item) {
@@ -112,6 +120,16 @@ func (m *model) requeue(it *item) {
 		m.set(it, outbox.Retry)
 	}
 	it.due = true
+}
+
+// edit replaces a payload. Only a dead message changes its state.
+func (m *model) edit(it *item, payload []byte) {
+	edits, _ := strconv.Atoi(it.Headers[outbox.HeaderEdited]) // 0 without the header
+	it.Headers[outbox.HeaderEdited] = strconv.Itoa(edits + 1)
+	it.Payload = payload
+	if it.in(outbox.Dead) {
+		m.requeue(it)
+	}
 }
 
 func (m *model) discard(it *item) { m.set(it, outbox.Discarded) }
@@ -193,13 +211,12 @@ func (m *model) settle() {
 
 // lead moves the first message of a key.
 func (m *model) lead(it *item) {
-	overdue := m.aged || !it.Deadline.IsZero()
 	switch {
 	case m.stopped && it.in(outbox.Held):
 		m.set(it, outbox.Retry)
 		it.due = true
 	case m.stopped, it.in(outbox.Retry) && !it.due, it.in(outbox.Shelved) && m.paused: // no relay reads it
-	case overdue && it.mayExpire():
+	case m.overdue(it):
 		m.set(it, outbox.Expired)
 	case m.paused && it.Topic == paused.Topic:
 		m.set(it, outbox.Shelved)

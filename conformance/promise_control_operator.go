@@ -12,15 +12,17 @@ import (
 var repairsMatchModel = Scenario{
 	Name: "Operator/RepairsMatchAModel",
 	Promise: "while relays run and messages fail, random commands change exactly what they have shown, each message once; " +
-		"an undo restores order and due times, and offers nothing twice",
+		"an edit keeps a message's place; an undo restores order and due times, counts the keys that have gone on, and offers nothing twice",
 	lanes: 3,
 	run: func(t *trial) {
 		d := newDrill(t)
-		if !d.builtIn {
+		d.startRelays()
+		if d.builtIn {
+			d.incident()
+		} else {
 			t.omit("undo in place, edits, new ids and controls are tried only on the built-in engines")
 		}
 		d.outcomes = []string{outbox.Published, outbox.Published, outbox.Published, outbox.Dead, outbox.Dead, outbox.Retry}
-		d.startRelays()
 		d.write(slices.Concat(d.newKey(), d.newKey(), d.newKey(), d.newKey()))
 		for range t.size(4, 2) {
 			d.round()
