@@ -159,16 +159,16 @@ func (d *drill) count(r repair) []*item {
 		return r.matches
 	}
 	n, err := r.dryRun(d.ctx, r.filter, r.limit)
-	d.must(err, "count for a %s", r.name)
-	d.same("the dry run of a "+r.name, n, len(r.matches))
+	d.must(err, "count for the %s", r.name)
+	d.same("the dry run of the "+r.name, n, len(r.matches))
 	return r.matches
 }
 
 // selection makes and checks a repair's selection. The caller must close it.
 func (d *drill) selection(r repair, selected []*item) *outbox.Selection {
 	s, err := r.choose(d.ctx, r.filter, r.limit)
-	d.must(err, "select for a %s", r.name)
-	d.same("the selection of a "+r.name, s.Len(), len(selected))
+	d.must(err, "select for the %s", r.name)
+	d.same("the selection of the "+r.name, s.Len(), len(selected))
 	if r.checkOrder != nil {
 		r.checkOrder(s.Order(), selected)
 	}
@@ -194,7 +194,7 @@ func (d *drill) atOnce(r repair) {
 	})
 	n, err := r.act(d.ctx, r.filter, r.limit)
 	d.must(err, "%s", r.name)
-	d.same("the result of a "+r.name, n, len(selected))
+	d.same("the result of the "+r.name, n, len(selected))
 	d.agree()
 }
 
@@ -223,8 +223,8 @@ func (d *drill) confirmed(r repair, meanwhile func()) {
 	written := make(chan error, 1)
 	go func() { written <- commitTo(d.ctx, d.producer, fresh...) }()
 	n, err := d.operatorOf(d.operator).Apply(d.ctx, s)
-	d.must(<-written, "enqueue during a %s", r.name)
-	d.must(err, "apply a %s", r.name)
+	d.must(<-written, "enqueue during the %s", r.name)
+	d.must(err, "apply the %s", r.name)
 	d.same("the result of a confirmed "+r.name, n, len(selected))
 	d.agree()
 }
