@@ -9,13 +9,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/media"
@@ -159,19 +160,31 @@ func (o *Outbox) pauseFirst(topic string) string {
 	return shell.Address("run `outbox pause "+Scope{Topic: topic}.String()+" --wait` first", shell.Selector(o.tables))
 }
 
-// pauseWait is how long an edit waits for the relays to confirm a pause.
-const pauseWait = 10 * time.Second
+// An edit looks for the relays' confirmations of a pause for about ten seconds.
+const (
+	pauseLooks     = 50
+	pauseLookEvery = 200 * time.Millisecond
+)
 
-// awaitPause returns an error unless all relays follow the pauses.
+// awaitPause returns an error unless all relays follow the pauses. Unlike [Outbox.AwaitRelays], it also waits for
+// an unaware relay, which may have just started.
 func (o *Outbox) awaitPause(ctx context.Context) error {
-	wait, cancel := context.WithTimeout(ctx, pauseWait)
-	defer cancel()
-	ob, err := o.AwaitRelays(wait)
-	unaware := slices.DeleteFunc(ob.Unaware, func(owner string) bool { return slices.Contains(ob.NoDestination, owner) })
-	if relays := slices.Concat(ob.Pending, unaware); len(relays) > 0 && ctx.Err() == nil {
-		return fmt.Errorf("%s: these relays have not confirmed the pause: %s: repeat the pause with --wait, or stop them", ActionEdit, strings.Join(relays, ", "))
+	var relays []string
+	for range pauseLooks {
+		ob, some, err := o.obedience(ctx)
+		if !some {
+			return err
+		}
+		unaware := slices.DeleteFunc(ob.Unaware, func(owner string) bool { return slices.Contains(ob.NoDestination, owner) })
+		if len(unaware) == 0 && control.Obedience(ob).Final() {
+			return nil
+		}
+		relays = slices.Concat(ob.Pending, unaware)
+		if !backoff.Sleep(ctx, pauseLookEvery) {
+			return o.wrap(ActionEdit, ctx.Err())
+		}
 	}
-	return err
+	return fmt.Errorf("%s: the relays %q have not confirmed the pause: repeat it with --wait, or stop them", ActionEdit, relays)
 }
 
 // editedHeaders returns m's headers with one more edit counted. It refuses a message that no payload can repair.

@@ -49,7 +49,8 @@ func (s *Selection) Notes() []string { return slices.Clone(s.notes) }
 
 // Order says what a discard, an undo or a replay does to the order of keys. [Selection.Notes] says the same in words.
 type Order struct {
-	// Released counts the newer messages of the same keys that a discard lets go on.
+	// Released counts the newer messages of the same keys that a discard lets go on. It may be too high for
+	// a key in which another failed or paused message stays.
 	Released int
 	// OvertakenKeys counts the keys that have gone on: a message of the undo or replay would follow a newer one.
 	// An undo counts among all matches, also those that it leaves out for this reason or for its limit.
