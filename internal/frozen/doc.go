@@ -36,5 +36,5 @@
 //	receiver's report       a control entry, on an engine without a table for it       internal/engine/reports.go
 //
 // The forms that every engine must know have their constants in package dialect. An engine's filters and counts
-// tell expired and shelved messages apart in SQL; see filter.go and expired.go in internal/sqlstore.
+// tell expired and shelved messages apart in SQL; see internal/sqlstore/filter.go and internal/sqlstore/expired.go.
 package frozen
