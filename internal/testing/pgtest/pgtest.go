@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
@@ -40,6 +41,9 @@ func open(dsn string) (*sql.DB, error) {
 	case "pq":
 		return sql.Open("postgres", dsn)
 	case "pgdriver":
+		// The driver's own timeouts of 5 and 10 s would decide verdicts on a busy machine. A test's context bounds a hang.
+		dsn = dsns.With(dsn, "read_timeout", "24h")
+		dsn = dsns.With(dsn, "write_timeout", "24h")
 		return sql.Open("pg", dsn)
 	default:
 		return postgres.Open(dsn)
