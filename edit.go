@@ -190,7 +190,7 @@ func (l *editList) selection(ctx context.Context) *Selection {
 	const dropped = ": consumers drop the correction if they know its id"
 	var notes selection.Notes
 	notes.Count(l.unchanged, "message", "this skips %s whose payload is the new one already")
-	notes.Count(l.replayed, "replayed message", "an earlier try of %s may have arrived"+dropped)
+	notes.Count(l.replayed, "message", "an undo or a replay has brought back %s, so an earlier try cannot be ruled out"+dropped)
 	// A handler's failed try leaves nothing behind. An error here at worst causes a needless warning.
 	if state, _ := control.Read(ctx, l.o.engine.Table, l.o.db); state.Handlers.Consumer == "" {
 		notes.Count(l.tried, "message", "an earlier try of %s may have arrived, unless the error rules that out"+dropped)

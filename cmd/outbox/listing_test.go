@@ -58,6 +58,7 @@ func TestEditKeepsAPausedKeyInOrder(t *testing.T) {
 	enqueueData(s, "k", "120")
 	edit := "requeue --id " + refusedID + " --payload-file " + cmdtest.File(t, "110")
 	s.Says(cli.ExitFailed, edit, "is ready", "must shelve it")
+	s.Says(cli.ExitOK, "parked --json --payload", "ready messages match")
 	s.Deliver()
 	hides(t, s.Says(cli.ExitOK, edit, "1 message edited, and stays shelved"), "arrived")
 	s.OK("", "resume", "--topic", "orders")
@@ -74,7 +75,11 @@ func TestEditReadsListings(t *testing.T) {
 		one     = `{ID,"data":` + changed + `}`
 	)
 	for _, c := range []struct{ input, stored, says string }{
-		{one, changed, ""},
+		{one, changed, `changes "x" in 1 message`},
+		{`{ID,"data":{"x": 1.1, "y": [1]}}`, `{"x":1.10,"y":[1]}`, "adds \"y\" in 1 message\nthis removes \"n\""},
+		{`{ID,"data":null}`, "null", "replaces the whole payload"},
+		{`{ID,"payload_bytes":3,"data":{"x":2}}`, old, "--payload"},
+		{`{ID}`, old, "neither"},
 		{"\ufeff[\r\n" + one + "]\r\n", changed, ""},
 		{`{"messages":[],"next_after":1} {"messages":[` + one + `],"next_after":null}`, changed, ""},
 		{`{"outboxes":[{"name":"a","result":{"messages":[` + one + `]}}]}`, changed, ""},
@@ -110,7 +115,7 @@ func TestEditReadsListings(t *testing.T) {
 		s.OK(fill.Replace(`{ID,EXACT,"topic":"t","type":"t","content_type":"application/json","available_in":"1h"}`), "enqueue")
 		r := s.Run(strings.NewReader(fill.Replace(c.input)), "edit", "--max-payload", "100")
 		stored := s.OK("", "show", "--raw", refusedID)
-		if stored != c.stored || !strings.Contains(r.Err, c.says) || c.says == "" && r.Err != "" {
+		if stored != c.stored || !strings.Contains(r.Err, c.says) || c.stored != old && r.Code != 0 {
 			t.Errorf("%.100q: stored %s, with %v", c.input, stored, r)
 		}
 	}

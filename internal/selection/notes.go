@@ -63,7 +63,7 @@ func (p *Plan) Notes() (notes Notes) {
 	notes.Count(p.Losses, "notice", "this brings back %s of a loss, and that alarm")
 	if p.Racing {
 		notes.Some(p.Unpaused, "are not paused by topic or type, so relays may send newer ones of their keys meanwhile, and older ones twice: "+
-			"`outbox pause --wait` stops those that still wait")
+			"`outbox pause --topic TOPIC --wait` stops those that still wait")
 	}
 	notes.Some(p.Delayed, "will be scheduled again, for the original due time")
 	notes.Some(p.Undated, "may go out early: an older release discarded them while scheduled, so their due time is unknown and a replay sends them now")

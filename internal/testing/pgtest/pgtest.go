@@ -42,8 +42,7 @@ func open(dsn string) (*sql.DB, error) {
 		return sql.Open("postgres", dsn)
 	case "pgdriver":
 		// The driver's own timeouts of 5 and 10 s would decide verdicts on a busy machine. A test's context bounds a hang.
-		dsn = dsns.With(dsn, "read_timeout", "24h")
-		dsn = dsns.With(dsn, "write_timeout", "24h")
+		dsn = dsns.With(dsn, "read_timeout", "24h", "write_timeout", "24h")
 		return sql.Open("pg", dsn)
 	default:
 		return postgres.Open(dsn)

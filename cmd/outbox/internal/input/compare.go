@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math/big"
 	"reflect"
 
@@ -24,7 +25,91 @@ func correctedJSON(old, data []byte) ([]byte, error) {
 	case isRounded(old, data):
 		return nil, errors.New("a long number in data seems to be rounded: use jq 1.7 or later, or delete data and give the payload as data_base64")
 	}
-	return compact(data), nil
+	return merge(compact(old), compact(data), mergeDepth), nil
+}
+
+// mergeDepth bounds the work of merge. A listing has no deeper data.
+const mergeDepth = 50
+
+// merge returns data, with each value that has not changed spelled as in old. Both are compact. Without this,
+// an integer that jq has turned into 1e+18 could fail at a consumer.
+func merge(old, data []byte, depth int) []byte {
+	if sameJSON(old, data) {
+		return old
+	}
+	before, after := byName(parts(old)), parts(data)
+	if len(before) == 0 || depth == 0 {
+		return data
+	}
+	var merged []byte
+	rest := 0
+	for _, p := range after {
+		merged = append(merged, data[rest:p.end-len(p.value)]...)
+		merged = append(merged, merge(before[p.name], p.value, depth-1)...)
+		rest = p.end
+	}
+	return append(merged, data[rest:]...)
+}
+
+// A part is a field of an object, or an element of an array.
+type part struct {
+	name  any // a string or an index
+	value json.RawMessage
+	end   int // the offset after the value
+}
+
+// parts returns the parts of a JSON object or array, and none for any other text.
+func parts(text []byte) (list []part) {
+	d := json.NewDecoder(bytes.NewReader(text))
+	first, _ := d.Token()
+	if _, ok := first.(json.Delim); !ok {
+		return nil
+	}
+	for d.More() {
+		p := part{name: len(list)}
+		if first == json.Delim('{') {
+			p.name, _ = d.Token() // after an error, Decode fails too
+		}
+		if err := d.Decode(&p.value); err != nil {
+			return nil
+		}
+		p.end = int(d.InputOffset())
+		list = append(list, p)
+	}
+	return list
+}
+
+func byName(list []part) map[any][]byte {
+	values := make(map[any][]byte)
+	for _, p := range list {
+		values[p.name] = p.value
+	}
+	return values
+}
+
+// Changes describes how a payload differs from the old one, by its top-level fields. It shows no values.
+func Changes(old, payload []byte) (changes []string) {
+	if bytes.Equal(old, payload) {
+		return nil
+	}
+	var before, after map[string]json.RawMessage
+	objects := json.Unmarshal(old, &before) == nil && json.Unmarshal(payload, &after) == nil
+	if !objects || before == nil || after == nil {
+		return []string{"replaces the whole payload"}
+	}
+	for name, value := range after {
+		if before[name] == nil {
+			changes = append(changes, fmt.Sprintf("adds %.40q", name))
+		} else if !sameJSON(before[name], value) {
+			changes = append(changes, fmt.Sprintf("changes %.40q", name))
+		}
+	}
+	for name := range before {
+		if after[name] == nil {
+			changes = append(changes, fmt.Sprintf("removes %.40q", name))
+		}
+	}
+	return changes
 }
 
 func compact(data []byte) []byte {

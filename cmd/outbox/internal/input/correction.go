@@ -39,8 +39,13 @@ func correctionOf(fields map[string]json.RawMessage) (Correction, error) {
 	if err != nil || !isText {
 		return c, errors.New("payload_sha256 is not a hash: leave it as it was listed")
 	}
-	if c.data == nil && c.exact == nil && string(fields["payload_bytes"]) != "0" {
-		return c, errors.New("has neither data nor data_base64: list the messages with --payload")
+	size, sized := fields["payload_bytes"]
+	switch {
+	case c.exact != nil, string(size) == "0":
+	case sized && hash == "": // any data was then made from nothing
+		return c, errors.New("was listed without its payload: list the messages with --payload")
+	case c.data == nil:
+		return c, errors.New("has neither data nor data_base64: give one of them")
 	}
 	return c, nil
 }

@@ -5,6 +5,9 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"iter"
+	"maps"
+	"slices"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
@@ -95,28 +98,12 @@ func (r *editRequest) selectListing(ctx context.Context, o *database.Opened, in 
 	if err != nil {
 		return repair{}, err
 	}
-	untouched := 0
-	s, err := o.SelectEdits(ctx, func(yield func(outbox.Edit, error) bool) {
-		for c, err := range listing.All() {
-			if err != nil {
-				yield(outbox.Edit{}, fmt.Errorf("%w\nnothing is changed", err))
-				return
-			}
-			e, changed, err := editOf(ctx, o, &c)
-			if err == nil && !changed {
-				untouched++
-			} else if !yield(e, err) {
-				return
-			}
-		}
-	})
+	found := corrections{o: o, changes: make(map[string]int)}
+	s, err := o.SelectEdits(ctx, found.edits(ctx, listing))
 	if err != nil {
 		return repair{}, err
 	}
-	edit := repair{selection: s, by: r.by, dryRun: r.dryRun, done: "edited", split: true}
-	if untouched > 0 {
-		edit.notes = append(edit.notes, fmt.Sprintf("this skips %s whose data and data_base64 are as listed", cli.Messages(untouched)))
-	}
+	edit := repair{selection: s, by: r.by, dryRun: r.dryRun, done: "edited", split: true, notes: found.notes()}
 	if dead := s.States()[outbox.Dead]; dead > 0 {
 		edit.notes = append(edit.notes, fmt.Sprintf("this requeues %s from state dead, and held ones follow unless they are paused", cli.Messages(dead)))
 	}
@@ -126,15 +113,73 @@ func (r *editRequest) selectListing(ctx context.Context, o *database.Opened, in 
 	return edit, nil
 }
 
-// editOf returns the edit that c asks for, and reports whether it asks for one.
-func editOf(ctx context.Context, o *database.Opened, c *input.Correction) (outbox.Edit, bool, error) {
-	stored, err := toEdit(ctx, o, c.ID)
+// corrections turns a listing into edits, and sums up what they change.
+type corrections struct {
+	o         *database.Opened
+	untouched int
+	changes   map[string]int // the number of messages, by description
+}
+
+// mostChanges bounds the descriptions, since each payload may have fields of its own.
+const mostChanges = 20
+
+func (c *corrections) edits(ctx context.Context, listing *input.Listing) iter.Seq2[outbox.Edit, error] {
+	return func(yield func(outbox.Edit, error) bool) {
+		for message, err := range listing.All() {
+			var e outbox.Edit
+			changed := false
+			if err == nil {
+				e, changed, err = c.editOf(ctx, &message)
+			}
+			if err != nil {
+				yield(e, fmt.Errorf("%w\nnothing is changed", err))
+				return
+			}
+			if changed && !yield(e, nil) {
+				return
+			}
+		}
+	}
+}
+
+// editOf returns the edit that a listed message asks for, and reports whether it asks for one.
+func (c *corrections) editOf(ctx context.Context, message *input.Correction) (outbox.Edit, bool, error) {
+	stored, err := toEdit(ctx, c.o, message.ID)
 	if err != nil {
 		return outbox.Edit{}, false, err
 	}
-	e, changed, err := c.Edit(stored)
-	if err != nil {
-		err = fmt.Errorf("message %s: %w\nnothing is changed", c.ID, err)
+	e, changed, err := message.Edit(stored)
+	switch {
+	case err != nil:
+		return e, false, fmt.Errorf("message %s: %w", message.ID, err)
+	case !changed:
+		c.untouched++
+	case stored != nil:
+		c.count(input.Changes(stored.Payload, e.Payload))
 	}
-	return e, changed, err
+	return e, changed, nil
+}
+
+func (c *corrections) count(changes []string) {
+	more := false
+	for _, change := range changes {
+		if c.changes[change] > 0 || len(c.changes) < mostChanges {
+			c.changes[change]++
+		} else {
+			more = true
+		}
+	}
+	if more {
+		c.changes["touches further fields"]++
+	}
+}
+
+func (c *corrections) notes() (notes []string) {
+	for _, change := range slices.Sorted(maps.Keys(c.changes)) {
+		notes = append(notes, fmt.Sprintf("this %s in %s", change, cli.Messages(c.changes[change])))
+	}
+	if c.untouched > 0 {
+		notes = append(notes, fmt.Sprintf("this skips %s whose data and data_base64 are as listed", cli.Messages(c.untouched)))
+	}
+	return notes
 }

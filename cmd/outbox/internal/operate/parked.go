@@ -143,7 +143,9 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 			fmt.Sprint(m.Attempts), dueText(m.DueIn, m.Loss), m.ParkedAt.UTC().Format(time.RFC3339), short(m.Reason, 80),
 		})
 	}
-	if len(list) == 0 && after == 0 && len(f.States) == 0 && !f.IsEmpty() {
+	// A listing with payloads is often for an edit, which would miss the ready messages.
+	mayMislead := payload || len(list) == 0 && !f.IsEmpty()
+	if mayMislead && after == 0 && len(f.States) == 0 {
 		tellReady(ctx, p, o, f)
 	}
 	if next != nil {
@@ -157,6 +159,7 @@ func tellReady(ctx context.Context, p *cli.Process, o *database.Opened, f outbox
 	f.States = []string{outbox.Ready}
 	if n, _ := statusreport.Within(ctx, 2*time.Second, func(ctx context.Context) (int, error) { return o.Discardable(ctx, f, 1) }); n > 0 {
 		p.Tell("%s", o.Address("ready messages match, which are not parked: `outbox status` shows how long they wait\n"))
+		p.Tell("to list or edit them, pause their topic instead of --all, and let a relay shelve them\n")
 	}
 }
 
