@@ -225,6 +225,7 @@ func (s shop) race(producer string) (addresses []string) {
 				t.Fatalf("Java ended without waiting: %v", <-ended)
 			}
 			var n int
+			check(t, tx.QueryRowContext(ctx, "SELECT 1").Scan(&n)) // the server ends a transaction that idles while Java starts
 			check(t, s.db.QueryRowContext(ctx, waiting).Scan(&n))
 			return n > 0
 		})
