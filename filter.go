@@ -47,7 +47,8 @@ type Filter struct {
 	EnqueuedSince  time.Time
 	EnqueuedWithin time.Duration
 	// Error selects the messages whose last error contains this text. Case matters. With ExactError, the last
-	// error must equal the text, which may then be empty.
+	// error must equal the text, which may then be empty. An expired message matches "its deadline passed",
+	// and also its last error if States is just [Expired].
 	Error      string
 	ExactError bool
 }

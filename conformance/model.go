@@ -71,7 +71,8 @@ func (m *model) overdue(it *item) bool { return it.mayExpire() && (m.aged || !it
 
 func (it *item) matches(f outbox.Filter) bool {
 	switch {
-	case len(f.IDs) > 0 && !slices.Contains(f.IDs, it.ID),
+	case it.in(outbox.Expired) && f.Error != "" && !slices.Contains(f.States, outbox.Expired),
+		len(f.IDs) > 0 && !slices.Contains(f.IDs, it.ID),
 		f.Key != "" && f.Key != it.Key,
 		f.Topic != "" && f.Topic != it.Topic,
 		f.Type != "" && f.Type != it.Type,

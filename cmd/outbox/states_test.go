@@ -35,6 +35,8 @@ func TestExpiryKeepsTheLastError(t *testing.T) {
 	s.Says(cli.ExitOK, "show --json "+id, `"state": "expired"`, `"reason": "status-501"`)
 	s.Says(cli.ExitOK, "find --json --state expired", `"total": 3`, `"reason": "its deadline passed"`)
 	s.Says(cli.ExitOK, "find --json --state expired --error 501", `"total": 2`)
+	s.Says(cli.ExitOK, "replay --state discarded --error 501 --dry-run", "0 messages")
+	s.Says(cli.ExitOK, "replay --state discarded --error deadline --dry-run", "3 messages")
 	s.Says(cli.ExitOK, "replay --state expired --exact-error status-501", "1 message replayed")
 	s.Says(cli.ExitOK, "find "+id, "expired", "(recovered) status-501")
 	s.Says(cli.ExitOK, "find --json --state expired --error 501", `"total": 1`)

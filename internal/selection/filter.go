@@ -47,8 +47,16 @@ func (f *Filter) accepts(r *Row, begun int64) bool {
 	case r.Created < f.EnqueuedSince.UnixMicro():
 		return false
 	}
-	if f.ExactError {
-		return r.Reason == f.Error
+	if r.State == dialect.Expired {
+		// Its last error counts only on request, so that a replay of discards by their error sends no expired message.
+		return f.acceptsError(dialect.ExpiredReason) || f.Outcome == dialect.Expired && f.acceptsError(r.Reason)
 	}
-	return strings.Contains(r.Reason, f.Error)
+	return f.acceptsError(r.Reason)
+}
+
+func (f *Filter) acceptsError(text string) bool {
+	if f.ExactError {
+		return text == f.Error
+	}
+	return strings.Contains(text, f.Error)
 }

@@ -45,8 +45,12 @@ const (
 var errTooMany = errors.New("too many rows")
 
 // tallyDone passes tallies of the matching rows with from <= done_at < until to visit. A key may have several.
-// It examines up to about most rows.
-func (s *Source) tallyDone(ctx context.Context, f dialect.Filter, from, until int64, most int, visit func(Tally)) error {
+// It examines up to about most rows. If some keys are wanted, it may skip the others.
+func (s *Source) tallyDone(ctx context.Context, f dialect.Filter, wanted places, from, until int64, most int, visit func(Tally)) error {
+	var keys []int64
+	if len(wanted) <= Step {
+		keys = slices.Collect(maps.Keys(wanted))
+	}
 	for from < until {
 		if most <= 0 {
 			return errTooMany
@@ -56,7 +60,7 @@ func (s *Source) tallyDone(ctx context.Context, f dialect.Filter, from, until in
 			if err != nil {
 				return err
 			}
-			list, err := s.tables.TallyDone(ctx, f, from, edge)
+			list, err := s.tables.TallyDone(ctx, f, keys, from, edge)
 			if err != nil {
 				return err
 			}

@@ -111,7 +111,7 @@ func (p *Plan) order(ctx context.Context) (order Order, err error) {
 		err = s.tallyWaiting(ctx, keys, count)
 	}
 	if err == nil {
-		err = s.tallyPublished(ctx, &p.q, since, mostDone, count)
+		err = s.tallyPublished(ctx, keys, since, mostDone, count)
 	}
 	return order.ended(err)
 }
@@ -122,7 +122,7 @@ func (p *Plan) places(ctx context.Context) (keys places, since int64, err error)
 	keys = make(places)
 	if p.Set == nil {
 		at := p.q.Cursor
-		err = p.s.tallyDone(ctx, p.q.Filter.Filter, at.DoneAt, at.Until, mostDone, func(t Tally) {
+		err = p.s.tallyDone(ctx, p.q.Filter.Filter, nil, at.DoneAt, at.Until, mostDone, func(t Tally) {
 			if len(keys) <= mostKeys {
 				keys.raise(t.KeyHash, t.Seq)
 			}
@@ -145,13 +145,13 @@ func (p *Plan) places(ctx context.Context) (keys places, since int64, err error)
 	return keys, since, err
 }
 
-// tallyPublished is tallyDone for all that was published since a time, and may have a key of q.
-func (s *Source) tallyPublished(ctx context.Context, q *Request, since int64, most int, visit func(Tally)) error {
+// tallyPublished is tallyDone for all that was published since a time.
+func (s *Source) tallyPublished(ctx context.Context, wanted places, since int64, most int, visit func(Tally)) error {
 	now, err := s.tables.Now(ctx)
 	if err != nil {
 		return err
 	}
-	return s.tallyDone(ctx, dialect.Filter{Key: q.Key, Outcome: dialect.Published}, since, now+1, most, visit)
+	return s.tallyDone(ctx, dialect.Filter{Outcome: dialect.Published}, wanted, since, now+1, most, visit)
 }
 
 // retentionDoubt returns a doubt if the done table may lack messages that were published since a time.

@@ -112,7 +112,7 @@ func (s *Source) inOrder(ctx context.Context, q *Request, all *Set, since int64,
 		kept.Spared = all.Spared
 		for share := range shares { // each reads the done table, so that memory stays bounded
 			inShare := func(e entry) bool { return (e.KeyHash&math.MaxInt64)%shares == share }
-			newest, doubt, err := s.goneOn(ctx, q, all, inShare, since)
+			newest, doubt, err := s.goneOn(ctx, all, inShare, since)
 			if err != nil {
 				return err
 			}
@@ -137,7 +137,7 @@ func (s *Source) inOrder(ctx context.Context, q *Request, all *Set, since int64,
 }
 
 // goneOn returns the keys that have gone on past a wanted entry since a time, each with its newest published seq.
-func (s *Source) goneOn(ctx context.Context, q *Request, set *Set, wanted func(entry) bool, since int64) (newest places, doubt string, err error) {
+func (s *Source) goneOn(ctx context.Context, set *Set, wanted func(entry) bool, since int64) (newest places, doubt string, err error) {
 	first := make(places)
 	enqueued := int64(math.MaxInt64)
 	err = set.each(func(e entry) {
@@ -152,7 +152,7 @@ func (s *Source) goneOn(ctx context.Context, q *Request, set *Set, wanted func(e
 	// The time of the discard would not do, since a dead message need not block its key.
 	since = max(since, enqueued)
 	newest = make(places)
-	err = s.tallyPublished(ctx, q, since, math.MaxInt, func(t Tally) {
+	err = s.tallyPublished(ctx, first, since, math.MaxInt, func(t Tally) {
 		if first.passed(t) {
 			newest.raise(t.KeyHash, t.Seq)
 		}

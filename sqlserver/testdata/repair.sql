@@ -114,8 +114,5 @@ SELECT key_hash, MAX(seq), SUM(CASE WHEN p.state = 'held' THEN 1 ELSE 0 END) FRO
 
 -- repair --
 SELECT key_hash, MAX(seq), 0 FROM [shop].[outbox_done] AS d WHERE 1 = 1
-      AND d.lane = @p1
-      AND d.key_hash = @p2
-      AND d.[key] = @p3 AND DATALENGTH(d.[key]) = DATALENGTH(@p3)
       AND d.outcome = 'published'
-      AND headers <> 0x657261736564 AND done_at >= CAST(DATEADD(microsecond, CAST(@p4 % 1000000 AS int), DATEADD(second, CAST(@p4 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p4 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at < CAST(DATEADD(microsecond, CAST(@p5 % 1000000 AS int), DATEADD(second, CAST(@p5 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p5 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND key_hash IS NOT NULL AND seq IS NOT NULL GROUP BY key_hash
+      AND headers <> 0x657261736564 AND done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at < CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND key_hash IS NOT NULL AND key_hash IN (@p3, @p4) AND seq IS NOT NULL GROUP BY key_hash

@@ -20,10 +20,13 @@ type Tally struct {
 	Followers int
 }
 
-// TallyDone sums up the matching rows with from <= done_at < until, by key.
-func (t *Tables) TallyDone(ctx context.Context, f dialect.Filter, from, until int64) ([]Tally, error) {
+// TallyDone sums up the matching rows with from <= done_at < until, by key. If there are key hashes, it takes only those.
+func (t *Tables) TallyDone(ctx context.Context, f dialect.Filter, keys []int64, from, until int64) ([]Tally, error) {
 	rest, b := t.matching(dialect.DoneTable, f)
 	rest += " AND done_at >= " + b.time(from) + " AND done_at < " + b.time(until) + " AND key_hash IS NOT NULL"
+	if len(keys) > 0 {
+		rest += " AND key_hash IN " + b.list(keys)
+	}
 	return t.tallyByKey(ctx, "0", rest, b)
 }
 

@@ -54,7 +54,11 @@ func (b *binds) reason(text string) string {
 // in returns the condition that a column of a lane's rows has one of the numbers.
 func (b *binds) in(lane int, column string, numbers []int64) string {
 	text := "lane = " + b.value(int64(lane))
-	return text + " AND " + column + " IN (" + join(numbers, ", ", func(n int64) string { return b.value(n) }) + ")"
+	return text + " AND " + column + " IN " + b.list(numbers)
+}
+
+func (b *binds) list(numbers []int64) string {
+	return "(" + join(numbers, ", ", func(n int64) string { return b.value(n) }) + ")"
 }
 
 // done returns the condition that finds done rows by their primary key, unless they are erased.

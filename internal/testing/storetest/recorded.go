@@ -51,7 +51,7 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(err)
 	_, err = tables.TallyParked(ctx, lane, []int64{1, 2})
 	f.OK(err)
-	_, err = tables.TallyDone(ctx, dialect.Filter{Key: delayed.Key, Outcome: dialect.Published}, 0, all.Until)
+	_, err = tables.TallyDone(ctx, dialect.Filter{Outcome: dialect.Published}, []int64{1, 2}, 0, all.Until)
 	f.OK(err)
 	return f.listing("repair", executed()[before:])
 }
