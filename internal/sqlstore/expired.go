@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/frozen"
@@ -38,12 +39,12 @@ func (r Reasons) fitting(column string) string {
 		size := fmt.Sprintf(r.Bytes, column)
 		return fmt.Sprintf("length(%s) - CASE WHEN %s > %d THEN %d ELSE 0 END", column, size, errorRoom, len(frozen.ExpiredMark))
 	}
-	text := "CASE"
+	var cases strings.Builder
 	for i, first := range []string{"\xC2", "\xE0", "\xF0"} { // the lowest first bytes of characters with 2, 3 and 4 bytes
 		at := errorRoom - i
-		text += fmt.Sprintf("\n        WHEN %s >= %s THEN %d", fmt.Sprintf(r.Substring, column, at, 1), r.Literal(first), at-1)
+		fmt.Fprintf(&cases, "\n        WHEN %s >= %s THEN %d", fmt.Sprintf(r.Substring, column, at, 1), r.Literal(first), at-1)
 	}
-	return fmt.Sprintf("%s ELSE %d END", text, errorRoom)
+	return fmt.Sprintf("CASE%s ELSE %d END", cases.String(), errorRoom)
 }
 
 // IsExpired returns the condition that a discarded row has expired, and is not recovered.
