@@ -10,9 +10,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Report implements [optional.Builtin]. It waits only for the owner's row, so receivers cannot deadlock.
+// Report implements [optional.Builtin]. It skips old reports that are locked.
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
-	return deniedAsMissing(write(ctx, db, func(tx *sql.Tx) error {
+	return deniedAsMissing(upsert(ctx, db, func(tx *sql.Tx) error {
 		if err := sqlstore.Exec(ctx, tx, s.sql.report, []byte(owner), []byte(text), []byte(text)); err != nil {
 			return err
 		}

@@ -11,9 +11,9 @@ import (
 
 var _ dialect.Roster = (*store)(nil)
 
-// Announce waits only for the owner's row, so relays cannot deadlock.
+// Announce skips expired rows that are locked.
 func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl time.Duration) error {
-	err := write(ctx, db, func(tx *sql.Tx) error {
+	err := upsert(ctx, db, func(tx *sql.Tx) error {
 		if err := sqlstore.Exec(ctx, tx, s.sql.announce, []byte(owner), sqlstore.Micros(ttl), sqlstore.Micros(ttl)); err != nil {
 			return err
 		}

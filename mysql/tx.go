@@ -87,6 +87,20 @@ func write(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error 
 	return err
 }
 
+// upsertTries bounds the tries of an upsert. In each deadlock, another session wins.
+const upsertTries = 5
+
+// upsert is like [write], but tries again after a deadlock. Even inserts of different keys can deadlock:
+// if InnoDB purges the deleted rows that they wait for, each gets a lock on the same gap.
+func upsert(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
+	for try := 1; ; try++ {
+		err := write(ctx, db, do)
+		if try == upsertTries || !isOvertaken(err) {
+			return err
+		}
+	}
+}
+
 // explain adds the remedy for a missing privilege, or ctx's error if ctx ended the
 // transaction.
 func explain(ctx context.Context, err error) error {
