@@ -378,3 +378,23 @@ func TestUndoChecksAnyNumberOfKeys(t *testing.T) {
 		t.Errorf("the replay has %d messages and %+v", replay.Len(), replay.Order())
 	}
 }
+
+func TestReplayStopsSearchingOnceItKnows(t *testing.T) {
+	long.Nightly(t, "writes a million messages")
+	o := migrated(t, outbox.Config{Lanes: 1})
+	// Message 1 has a key of its own. All others share one.
+	exec(t, o, `INSERT INTO outbox_done (lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, replay, attempts, outcome, done_at)
+		WITH RECURSIVE k (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM k WHERE n < 1050000)
+		SELECT 0, n, CAST(printf('%016d', n) AS BLOB), 't', min(n, 2), min(n, 2), 't', '', '{}', n, 0, 0, 'published', n FROM k`)
+	for n, want := range map[int]outbox.Order{1: {Incomplete: true}, 2: {OvertakenKeys: 1}} {
+		id := uuid.UUID(fmt.Appendf(nil, "%016d", n))
+		replay, err := o.SelectReplay(t.Context(), outbox.Filter{IDs: []uuid.UUID{id}}, outbox.ReplayOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := replay.Order(); got != want {
+			t.Errorf("the replay of message %d has %+v, want %+v", n, got, want)
+		}
+		replay.Close()
+	}
+}

@@ -45,13 +45,13 @@ const (
 var errTooMany = errors.New("too many rows")
 
 // tallyDone passes tallies of the matching rows with from <= done_at < until to visit. A key may have several.
-// It examines up to about most rows. If some keys are wanted, it may skip the others.
+// It examines up to about most rows. Unless wanted is nil, it may skip other keys, and it ends once visit has deleted the last one.
 func (s *Source) tallyDone(ctx context.Context, f dialect.Filter, wanted places, from, until int64, most int, visit func(Tally)) error {
 	var keys []int64
 	if len(wanted) <= Step {
 		keys = slices.Collect(maps.Keys(wanted))
 	}
-	for from < until {
+	for from < until && (wanted == nil || len(wanted) > 0) {
 		if most <= 0 {
 			return errTooMany
 		}
