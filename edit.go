@@ -62,8 +62,9 @@ func (o *Outbox) CheckEdit(ctx context.Context, e Edit) error {
 
 // SelectEdit checks an edit of a message that no relay can be sending: one that is dead, scheduled or paused, or held behind a
 // dead or paused one. It waits a few seconds for the relays to confirm a pause. A ready message must be shelved first.
+// A refusal matches [ErrNotDead] or [ErrInvalid].
 //
-// [Operator.Apply] then works like [Operator.RequeueEdited], and has the same errors. A message that is not dead keeps its
+// [Operator.Apply] then works like [Operator.RequeueEdited], but needs no reason. A message that is not dead keeps its
 // state and its due time. [Selection.Notes] warns if an earlier try may have arrived, since consumers drop an id that they know.
 func (o *Outbox) SelectEdit(ctx context.Context, e Edit) (*Selection, error) {
 	list := newEditList(o)
