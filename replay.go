@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/shell"
@@ -94,7 +93,6 @@ func (o *Outbox) SelectReplay(ctx context.Context, f Filter, opts ReplayOptions)
 	if err != nil {
 		return nil, err
 	}
-	q.Pauses = o.pauses(ctx)
 	plan, err := o.source().PlanReplay(ctx, q, opts.forRun())
 	if err != nil {
 		return nil, o.wrapReplay(ActionReplay, err)
@@ -138,7 +136,6 @@ func (o *Outbox) SelectUndo(ctx context.Context, f Filter, opts UndoOptions) (*S
 		return nil, err
 	}
 	q.InOrder = !opts.Reorder
-	q.Pauses = o.pauses(ctx)
 	undo, err := o.source().PlanUndo(ctx, q, opts.Limit)
 	if err != nil {
 		return nil, o.wrap(ActionUndo, err)
@@ -179,17 +176,6 @@ func (o *Outbox) wrapReplay(action string, err error) error {
 		return &ReplayError{Replayed: stopped.Replayed, Resume: stopped.Resume, Err: o.wrap(action, stopped.Err)}
 	}
 	return o.wrap(action, err)
-}
-
-// pauses returns the paused scopes. After an error it returns none, which at worst causes a needless warning.
-func (o *Outbox) pauses(ctx context.Context) (scopes []control.Scope) {
-	controls, _ := o.Controls(ctx)
-	for _, c := range controls {
-		if c.Paused {
-			scopes = append(scopes, control.Scope(c.Scope))
-		}
-	}
-	return scopes
 }
 
 // replayFlags formats a replay for the audit log.

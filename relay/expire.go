@@ -12,9 +12,8 @@ import (
 
 // This file keeps messages from being tried after their deadline.
 
-// mayExpire reports whether a message can have a deadline. An operator has asked for a replay, and a revision would leave a gap.
 func mayExpire(it *window.Item) bool {
-	return it.Row.Replay == 0 && (it.Row.Revision == 0 || !it.Row.Key.Valid)
+	return frozen.MayExpire(it.Row.Replay, it.Row.Revision, it.Row.Key.Valid)
 }
 
 // readDeadlines takes the deadlines from the headers of messages that were just read. If there is one, it reads the database's time.

@@ -27,6 +27,12 @@ func WithExpiry(headers map[string]string, deadline time.Time) map[string]string
 	return all
 }
 
+// MayExpire reports whether a deadline or a TTL applies to a message. None applies to a replay, which an operator
+// has asked for, or to a revision of a key, which would leave a gap.
+func MayExpire(replay int, revision int64, hasKey bool) bool {
+	return replay == 0 && (revision == 0 || !hasKey)
+}
+
 // ParseExpiry returns the deadline in the header's value, or the zero time if [timestamp.Parse] refuses it.
 func ParseExpiry(value string) time.Time {
 	if value == "" { // most messages have none

@@ -19,8 +19,8 @@ type Request struct {
 	InOrder bool
 	// Tables names the outbox, so that no other accepts its positions.
 	Tables dialect.Tables
-	// Pauses holds the paused scopes, for [Counts.Unpaused].
-	Pauses []control.Scope
+
+	rules []control.Rule // the pauses and TTLs, once a plan has read them
 }
 
 // rank returns a done row's rank. Published messages are replayed in the order in which they were done. Others became
@@ -45,7 +45,7 @@ func (s *Source) ForReplay(ctx context.Context, q Request, limit int) (*Set, err
 		q.Cursor.DoneAt, q.Cursor.Pos = q.Cursor.From, 0
 	}
 	return collect(limit, func(set *Set) error {
-		set.pauses = q.Pauses
+		set.rules = q.rules
 		return s.WalkDone(ctx, q, func(r *Row) bool {
 			if q.rank(r).compare(after) > 0 {
 				set.add(r, q.rank(r))

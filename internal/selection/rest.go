@@ -39,7 +39,7 @@ func (s *Source) RestOf(ctx context.Context, m *dialect.Parked) (Rest, error) {
 	}
 	state, err := control.Read(ctx, s.engine.Controller, s.db)
 	rest := Rest{ByPause: true, Stamp: state.Stamp(), BehindTried: behind && ShowsTry(head.Reason)}
-	if !slices.ContainsFunc(state.Rules, func(rule control.Rule) bool { return pauses(&rule, &head) }) {
+	if !paused(&head, state.Rules) {
 		rest.Unpaused = &head
 	}
 	return rest, s.engine.UnlessAbsent(err)
@@ -60,10 +60,12 @@ func (s *Source) headOf(ctx context.Context, m *dialect.Parked) (head Row, found
 	return head, head.Seq <= m.Seq && head.State != dialect.Held, nil
 }
 
-// pauses reports whether a rule pauses a retry. Only the shelf shows that for a rule by destination.
-func pauses(rule *control.Rule, r *Row) bool {
-	onShelf := r.State == dialect.Shelved && dialect.ShelfOf(time.UnixMicro(r.Due)) == rule.Shelf
-	return rule.Paused(time.UnixMicro(r.Now)) && (onShelf || rule.Covers(r.Topic, r.Type, ""))
+// paused reports whether one of the rules pauses a message. Only the shelf shows that for a rule by destination.
+func paused(r *Row, rules []control.Rule) bool {
+	return slices.ContainsFunc(rules, func(rule control.Rule) bool {
+		onShelf := r.State == dialect.Shelved && dialect.ShelfOf(time.UnixMicro(r.Due)) == rule.Shelf
+		return rule.Paused(time.UnixMicro(r.Now)) && (onShelf || rule.Covers(r.Topic, r.Type, ""))
+	})
 }
 
 // ShowsTry reports whether a parked message with this reason may have been sent before.

@@ -18,7 +18,7 @@ type Counts struct {
 	// Delayed counts the discarded messages that are not due yet. Undated counts those that were discarded
 	// while scheduled, by a release that kept no due time.
 	Delayed, Undated int
-	// Unpaused counts the messages that none of a replay's pauses covers. A pause of a destination does not
+	// Unpaused counts the messages of a replay that no pause covers. A pause of a destination does not
 	// count, because only relays know a message's destination.
 	Unpaused int
 	// Losses counts the notices of a loss.
@@ -41,7 +41,7 @@ type Set struct {
 	entries *spool.Spool[entry]
 	limit   int // 0 means none
 	added   int
-	pauses  []control.Scope
+	rules   []control.Rule // for Unpaused
 }
 
 // An entry names a selected message.
@@ -102,7 +102,7 @@ func (s *Set) add(r *Row, at rank) {
 		e.Delayed = r.Due > r.Now
 		e.Undated = r.Due == 0 && r.Unmarked == ""
 	}
-	e.Paused = slices.ContainsFunc(s.pauses, func(p control.Scope) bool { return p.Covers(r.Topic, r.Type, "") })
+	e.Paused = paused(r, s.rules)
 	s.entries.Add(e)
 	s.added++
 }

@@ -23,6 +23,11 @@ type Undo struct {
 // PlanUndo fixes up to limit messages of q (0 means all). It spares those that have expired, and with q.InOrder
 // those that a newer message of their key may have overtaken. The source must be full.
 func (s *Source) PlanUndo(ctx context.Context, q Request, limit int) (*Undo, error) {
+	rules, err := control.Rules(ctx, s.engine.Controller, s.db)
+	if err := s.engine.UnlessAbsent(err); err != nil {
+		return nil, err
+	}
+	q.rules = rules
 	timely, err := s.unexpired(ctx, q)
 	if err != nil {
 		return nil, err
@@ -62,12 +67,8 @@ func (u *Undo) Run(ctx context.Context) (int, error) {
 
 // unexpired selects the discarded messages of q that are neither past their deadline nor over a rule's TTL.
 func (s *Source) unexpired(ctx context.Context, q Request) (*Set, error) {
-	rules, err := control.Rules(ctx, s.engine.Controller, s.db)
-	if err := s.engine.UnlessAbsent(err); err != nil {
-		return nil, err
-	}
 	return collect(0, func(set *Set) error {
-		set.pauses = q.Pauses
+		set.rules = q.rules
 		return s.donePages(ctx, q, func(page []Row) error {
 			deadlines := make(map[int64]time.Time)
 			err := inParts(ctx, s, &s.lookups, distinct(idsOf(page)), func(ids [][16]byte) error {
@@ -79,7 +80,7 @@ func (s *Source) unexpired(ctx context.Context, q Request) (*Set, error) {
 				switch r := &page[i]; {
 				case q.spares(r):
 					set.Spared.Losses++
-				case r.State == dialect.Expired, overdue(r, deadlines[r.Pos], rules):
+				case r.State == dialect.Expired, overdue(r, deadlines[r.Pos], q.rules):
 					set.Spared.Expired++
 				default:
 					set.add(r, q.rank(r))

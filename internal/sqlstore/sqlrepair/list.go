@@ -30,7 +30,7 @@ type Row struct {
 }
 
 // MayExpire reports whether a deadline or a TTL applies to the row.
-func (r *Row) MayExpire() bool { return r.Replay == 0 && (r.Revision == 0 || !r.Key.Valid) }
+func (r *Row) MayExpire() bool { return frozen.MayExpire(r.Replay, r.Revision, r.Key.Valid) }
 
 // Lookup returns all rows of a table that match f, in any order. The filter must have ids.
 func (t *Tables) Lookup(ctx context.Context, table dialect.Table, f dialect.Filter) ([]Row, error) {
