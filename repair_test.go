@@ -351,6 +351,30 @@ func TestDiscardKeepsOrderForOtherEngines(t *testing.T) {
 	}
 }
 
+func TestUndoChecksItsKeysAgain(t *testing.T) {
+	o := failedPairs(t, 1)
+	if n, err := o.Discard(t.Context(), outbox.Filter{States: []string{outbox.Retry}}, 0); n != 1 || err != nil {
+		t.Fatalf("Discard = %d, %v; want 1", n, err)
+	}
+	undo, err := o.SelectUndo(t.Context(), outbox.Filter{Type: "first"}, outbox.UndoOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer undo.Close()
+	r, err := relay.New(o, new(outboxtest.Publisher), relay.Config{UntilEmpty: true})
+	if err == nil {
+		err = r.Run(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := operatorOf(t, o).Apply(t.Context(), undo)
+	notes := strings.Join(undo.Notes(), "\n")
+	if undo.Len() != 1 || n != 0 || err != nil || !strings.Contains(notes, "stayed discarded") {
+		t.Errorf("Apply = %d of %d, %v, with the notes %q; want 0 of 1 and a note", n, undo.Len(), err, notes)
+	}
+}
+
 func TestUndoChecksAnyNumberOfKeys(t *testing.T) {
 	long.Nightly(t, "writes 150,000 messages")
 	const keys, overtaken = 120_000, 30_000

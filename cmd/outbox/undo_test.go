@@ -34,6 +34,26 @@ func TestUndoSparesKeysThatHaveGoneOn(t *testing.T) {
 	})
 }
 
+func TestDiscardOfAHeldMessageReleasesNothing(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	enqueueData(s, "k", "1", "2", "3")
+	s.Refuse()
+	hides(t, s.Says(cli.ExitOK, "discard --state held --limit 1 --dry-run", "1 message would be discarded"), "releases")
+	s.Says(cli.ExitOK, "discard --state dead --dry-run", "releases 2 newer messages")
+}
+
+func TestUndoWarnsOfWhatCameDue(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.OK(`{"topic":"t","type":"t","key":"k","data":1,"available_in":"1h"}
+		{"topic":"t","type":"t","key":"k","data":2,"available_in":"3h"}
+		{"topic":"t","type":"t","data":3,"available_in":"1h"}`, "enqueue")
+	execSQL(s, "UPDATE outbox_parked SET available_at = available_at - 7200000000")
+	s.Says(cli.ExitOK, "discard --state scheduled", "3 messages")
+	for _, command := range []string{"undo --all", "replay --state discarded"} {
+		s.Says(cli.ExitOK, command+" --dry-run", "1 of the messages came due", "out of order", "1 of the messages will be scheduled again")
+	}
+}
+
 func TestUndoCannotKnowWithoutRetention(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	discardedHeads(s, "--retention", "0")

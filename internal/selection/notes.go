@@ -66,6 +66,7 @@ func (p *Plan) Notes() (notes Notes) {
 			"`outbox pause --topic TOPIC --wait` stops those that still wait")
 	}
 	notes.Some(p.Delayed, "will be scheduled again, for the original due time")
+	notes.Some(p.CameDue, "came due while discarded, and may arrive out of order: a scheduled message follows all that its key has by now")
 	notes.Some(p.Undated, "may go out early: an older release discarded them while scheduled, so their due time is unknown and a replay sends them now")
 	if p.Displaced {
 		notes = append(notes, "the messages follow newer ones of their keys, because this user may not park messages: "+

@@ -18,6 +18,8 @@ type Counts struct {
 	// Delayed counts the discarded messages that are not due yet. Undated counts those that were discarded
 	// while scheduled, by a release that kept no due time.
 	Delayed, Undated int
+	// CameDue counts the discarded scheduled messages with a key whose due time has passed.
+	CameDue int
 	// Unpaused counts the messages of a replay that no pause covers. A pause of a destination does not
 	// count, because only relays know a message's destination.
 	Unpaused int
@@ -53,6 +55,7 @@ type entry struct {
 
 	State            int8 // an index of states
 	Delayed, Undated bool
+	CameDue          bool
 	Paused, Loss     bool
 	Placed           bool // it has a place in a key
 }
@@ -100,6 +103,7 @@ func (s *Set) add(r *Row, at rank) {
 	e.Loss = r.Loss
 	if r.State == dialect.Discarded && r.Seq == 0 && !r.Loss {
 		e.Delayed = r.Due > r.Now
+		e.CameDue = r.Key.Valid && r.Due != 0 && !e.Delayed
 		e.Undated = r.Due == 0 && r.Unmarked == ""
 	}
 	e.Paused = paused(r, s.rules)
@@ -117,6 +121,9 @@ func (s *Set) count() error {
 		s.States[states[e.State]]++
 		if e.Delayed {
 			s.Delayed++
+		}
+		if e.CameDue {
+			s.CameDue++
 		}
 		if e.Undated {
 			s.Undated++

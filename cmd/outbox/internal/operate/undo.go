@@ -16,7 +16,8 @@ var Undo = cli.Command{
 	Keywords: "undiscard undelete recover revert",
 	Help: `
 Returns discarded messages to their places in their keys. A scheduled one gets its due
-time back. It works until the retention ends. Give a filter, or --all.
+time back; if that has passed, it goes to the end of its key. An undo works until the
+retention ends. Give a filter, or --all.
 
 It leaves out messages that have expired, or would have by now. It also leaves out a
 message whose key has gone on: a newer one was published, or that cannot be ruled out.
