@@ -11,6 +11,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -66,12 +67,13 @@ func (o *Outbox) CheckEdit(ctx context.Context, e Edit) error {
 //
 // [Operator.Apply] then works like [Operator.RequeueEdited], but needs no reason. A message that is not dead keeps its
 // state and its due time. [Selection.Notes] warns if an earlier try may have arrived, since consumers drop an id that they know.
+// It also warns if the message will expire.
 func (o *Outbox) SelectEdit(ctx context.Context, e Edit) (*Selection, error) {
-	list := newEditList(o)
+	list := newEditList(ctx, o)
 	if err := list.add(ctx, e); err != nil {
 		return nil, err
 	}
-	return list.selection(ctx), nil
+	return list.selection(), nil
 }
 
 // SelectEdits is like [Outbox.SelectEdit] for up to 100,000 edits. It reads them once, and keeps their payloads in a temporary
@@ -81,12 +83,12 @@ func (o *Outbox) SelectEdit(ctx context.Context, e Edit) (*Selection, error) {
 // [Operator.Apply] takes one transaction and one audit entry for each message, and stops at the first error. Dead messages
 // come last, so that none releases a message that is still to be corrected.
 func (o *Outbox) SelectEdits(ctx context.Context, edits iter.Seq2[Edit, error]) (*Selection, error) {
-	list := newEditList(o)
+	list := newEditList(ctx, o)
 	if err := list.addAll(ctx, edits); err != nil {
 		_ = list.payloads.Close() // it only removes a temporary file
 		return nil, err
 	}
-	return list.selection(ctx), nil
+	return list.selection(), nil
 }
 
 const (
@@ -100,8 +102,11 @@ type editList struct {
 	dead, others []listedEdit
 	payloads     spool.File
 	states       map[string]int
-	// These count messages, for the notes.
-	unchanged, replayed, tried, behindTried int
+
+	// The rest is for the notes. The numbers count messages.
+	controls                                         control.State
+	now                                              time.Time
+	unchanged, overdue, replayed, tried, behindTried int
 }
 
 type listedEdit struct {
@@ -111,8 +116,12 @@ type listedEdit struct {
 	payload *io.SectionReader
 }
 
-func newEditList(o *Outbox) *editList {
-	return &editList{editor: editor{o: o}, states: make(map[string]int)}
+func newEditList(ctx context.Context, o *Outbox) *editList {
+	l := &editList{editor: editor{o: o}, states: make(map[string]int)}
+	// An edit also works without the controls, so an error here only affects the notes.
+	l.controls, _ = control.Read(ctx, o.engine.Table, o.db)
+	l.now, _ = o.engine.Clock(ctx, o.db)
+	return l
 }
 
 func (l *editList) addAll(ctx context.Context, edits iter.Seq2[Edit, error]) error {
@@ -140,6 +149,9 @@ func (l *editList) addAll(ctx context.Context, edits iter.Seq2[Edit, error]) err
 		if refused <= mostRefusals {
 			refusals = append(refusals, fmt.Errorf("%s: %w", e.ID, errors.Unwrap(err))) // without the action's name
 		}
+	}
+	if refused > mostRefusals {
+		refusals = append(refusals, fmt.Errorf("and %d more", refused-mostRefusals))
 	}
 	if refused > 0 {
 		return fmt.Errorf("%s: nothing is changed, because %d of %d cannot be edited; see to these, or leave them out:\n%w", ActionEdit, refused, len(seen), errors.Join(refusals...))
@@ -170,6 +182,9 @@ func (l *editList) add(ctx context.Context, e Edit) error {
 	}
 	old := plan.Old
 	l.states[plan.state()]++
+	if selection.Overdue(old, l.now, l.controls.Rules) {
+		l.overdue++
+	}
 	switch {
 	case old.Replay > 0:
 		l.replayed++
@@ -187,13 +202,14 @@ func (l *editList) add(ctx context.Context, e Edit) error {
 	return nil
 }
 
-func (l *editList) selection(ctx context.Context) *Selection {
+func (l *editList) selection() *Selection {
 	const dropped = ": consumers drop the correction if they know its id"
 	var notes selection.Notes
 	notes.Count(l.unchanged, "message", "this skips %s whose payload is the new one already")
+	notes.Count(l.overdue, "message", "%s will expire unsent, because an edit keeps the deadline and the TTL: "+
+		"a later replay sends an expired message, but after any newer one that was delivered")
 	notes.Count(l.replayed, "message", "an undo or a replay has brought back %s, so an earlier try cannot be ruled out"+dropped)
-	// A handler's failed try leaves nothing behind. An error here at worst causes a needless warning.
-	if state, _ := control.Read(ctx, l.o.engine.Table, l.o.db); state.Handlers.Consumer == "" {
+	if l.controls.Handlers.Consumer == "" { // a handler's failed try leaves nothing behind
 		notes.Count(l.tried, "message", "an earlier try of %s may have arrived, unless the error rules that out"+dropped)
 		notes.Count(l.behindTried, "held message", "a publisher that sends a key's messages together may have sent %s along with a failed one"+dropped)
 	}

@@ -150,8 +150,10 @@ func (o *Outbox) whyNotParked(ctx context.Context, id uuid.UUID) error {
 		return wrongState("is ready, and a running relay must shelve it: " + o.pauseFirst(rows[0].Topic) + "; while --all is paused, relays shelve nothing")
 	case in(Published):
 		return wrongState("is published already: correct it at its consumers")
-	case in(Discarded), in(Expired):
-		return wrongState("is discarded or expired: pause its topic, and undo or replay it first")
+	case in(Discarded):
+		return wrongState("is discarded: pause its topic, and undo the discard first")
+	case in(Expired):
+		return wrongState("has expired: leave it, or pause its topic and replay it first, unless the replay's dry run says that its key has gone on")
 	}
 	return wrongState(justChanged)
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
@@ -68,6 +70,40 @@ func TestEditKeepsAPausedKeyInOrder(t *testing.T) {
 	s.Says(cli.ExitFailed, edit, "published already")
 }
 
+func TestEditTakesNoListingAsAPayload(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.OK(`{"id":"`+refusedID+`","topic":"t","type":"t","data":1,"available_in":"1h"}`, "enqueue")
+	const edit = "edit --id " + refusedID + " --payload-file "
+	for _, command := range []string{"parked", "show " + refusedID} {
+		listing := s.OK("", strings.Fields(command+" --json --payload")...)
+		s.Says(cli.ExitFailed, edit+cmdtest.File(t, listing), "holds a listing")
+	}
+	s.Says(cli.ExitOK, edit+cmdtest.File(t, `{"payload_sha256":"00"}`), "1 message edited")
+}
+
+func TestEditCountsWhatWillExpire(t *testing.T) {
+	onEveryEngine(t, func(t *testing.T, s *cmdtest.Shell) {
+		enqueueData(s, "k", `"wrong"`)
+		s.OK(`{"topic":"t","type":"t","key":"k","data":"wrong","expires_at":"2020-01-01T00:00:00Z"}
+			{"topic":"t","type":"t","data":"wrong","available_in":"2h","expires_in":"3h"}
+			{"topic":"aged","type":"t","data":"wrong","available_in":"2h"}`, "enqueue")
+		s.Refuse()
+		listing := strings.ReplaceAll(s.OK("", "parked", "--json", "--payload"), "wrong", "right")
+		edit := "edit --dry-run --file " + cmdtest.File(t, listing)
+		s.Says(cli.ExitOK, edit, "4 messages would be edited", "1 message will expire")
+		s.Says(cli.ExitOK, "expire --topic aged --after 1h")
+		s.Says(cli.ExitOK, edit, "2 messages will expire")
+	})
+}
+
+func TestEditCountsTheRefusalsThatItOmits(t *testing.T) {
+	var unknown strings.Builder
+	for range 12 {
+		fmt.Fprintf(&unknown, `{"id":"%s","data":1}`, uuid.New())
+	}
+	cmdtest.Migrated(t).Says(cli.ExitFailed, "edit --file "+cmdtest.File(t, unknown.String()), "12 of 12", "and 2 more")
+}
+
 func TestEditReadsListings(t *testing.T) {
 	const (
 		old     = `{"n":9007199254740993, "x":1.10}`
@@ -77,6 +113,7 @@ func TestEditReadsListings(t *testing.T) {
 	for _, c := range []struct{ input, stored, says string }{
 		{one, changed, `changes "x" in 1 message`},
 		{`{ID,"data":{"x": 1.1, "y": [1]}}`, `{"x":1.10,"y":[1]}`, "adds \"y\" in 1 message\nthis removes \"n\""},
+		{`{ID,"data":{"x": "2"}}`, `{"x":"2"}`, `changes "x" from a number to a string in 1 message`},
 		{`{ID,"data":null}`, "null", "replaces the whole payload"},
 		{`{ID,"payload_bytes":3,"data":{"x":2}}`, old, "--payload"},
 		{`{ID}`, old, "neither"},

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -88,20 +87,6 @@ func (s *Source) unexpired(ctx context.Context, q Request) (*Set, error) {
 			}
 			return err
 		})
-	})
-}
-
-// overdue reports whether a discarded message would have expired by the time when it can be sent.
-func overdue(r *Row, deadline time.Time, rules []control.Rule) bool {
-	if !r.MayExpire() || r.Loss {
-		return false
-	}
-	sent := max(r.Now, r.Due)
-	if !deadline.IsZero() && deadline.UnixMicro() <= sent {
-		return true
-	}
-	return slices.ContainsFunc(rules, func(rule control.Rule) bool {
-		return rule.MaxAge > 0 && rule.Covers(r.Topic, r.Type, "") && r.Created+rule.MaxAge.Microseconds() <= sent
 	})
 }
 

@@ -2,6 +2,7 @@ package input
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -98,9 +99,12 @@ func Changes(old, payload []byte) (changes []string) {
 		return []string{"replaces the whole payload"}
 	}
 	for name, value := range after {
-		if before[name] == nil {
+		switch was := before[name]; {
+		case was == nil:
 			changes = append(changes, fmt.Sprintf("adds %.40q", name))
-		} else if !sameJSON(before[name], value) {
+		case kindOf(was) != kindOf(value):
+			changes = append(changes, fmt.Sprintf("changes %.40q from %s to %s", name, kindOf(was), kindOf(value)))
+		case !sameJSON(was, value):
 			changes = append(changes, fmt.Sprintf("changes %.40q", name))
 		}
 	}
@@ -110,6 +114,12 @@ func Changes(old, payload []byte) (changes []string) {
 		}
 	}
 	return changes
+}
+
+// kindOf names the type of a decoded JSON value.
+func kindOf(value json.RawMessage) string {
+	kinds := map[byte]string{'{': "an object", '[': "an array", '"': "a string", 't': "a boolean", 'f': "a boolean", 'n': "null"}
+	return cmp.Or(kinds[value[0]], "a number")
 }
 
 func compact(data []byte) []byte {

@@ -2,6 +2,7 @@ package input
 
 import (
 	"bytes"
+	"encoding/hex"
 	"errors"
 	"io"
 	"strings"
@@ -26,6 +27,12 @@ func Payload(file []byte, contentType string, old []byte) ([]byte, error) {
 		return nil, errors.New("the file has another encoding than the old payload: save it as UTF-8 without a byte order mark")
 	}
 	return file, nil
+}
+
+// Lists reports whether a file is a listing of the payload with this hash.
+func Lists(file, hash []byte) bool {
+	text := string(plainText(file))
+	return strings.Contains(text, `"payload_sha256"`) && strings.Contains(text, hex.EncodeToString(hash))
 }
 
 const byteOrderMark = "\ufeff"

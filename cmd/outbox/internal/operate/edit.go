@@ -57,7 +57,7 @@ and the audit has the hashes of both payloads.`,
 			case one.given:
 				return one.run(ctx, p, r)
 			case len(f.IDs) > 0:
-				return cli.Usagef("id is for --payload-file: name the new payload's file, or leave --id out")
+				return cli.Usagef("id is for --payload-file, which takes a bare payload: for a listing, leave --id out")
 			}
 			o, err := one.open(ctx, p, r.scope)
 			if err != nil {

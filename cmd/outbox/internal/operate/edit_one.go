@@ -6,14 +6,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -22,7 +20,6 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/media"
 )
 
@@ -139,6 +136,9 @@ func (r *editRequest) edit(ctx context.Context, p *cli.Process, o *database.Open
 		return err
 	}
 	oldHash := sha256.Sum256(old.Payload)
+	if input.Lists(file, oldHash[:]) {
+		return errors.New("payload-file holds a listing of the message, not a payload: give it to `outbox edit --file`, without --id")
+	}
 	newHash := sha256.Sum256(payload)
 	s, err := o.SelectEdit(ctx, outbox.Edit{ID: id, Payload: payload, OldSHA256: oldHash[:]})
 	if err != nil {
@@ -213,12 +213,5 @@ func tellSurprises(p *cli.Process, old *outbox.Parked, file, payload []byte) {
 		p.Tell("neither payload is JSON, despite the content type; if the new one should be, %s\n", problem)
 	case !isJSON && gainsNewline:
 		p.Tell("the new payload ends with a line break, and the old one does not\n")
-	}
-	var headers map[string]string
-	_ = json.Unmarshal([]byte(old.Headers), &headers) // the edit has checked them
-	deadline := frozen.ParseExpiry(headers[frozen.ExpiryHeader])
-	tooLate := !deadline.IsZero() && deadline.Before(time.Now()) && old.Replay == 0
-	if tooLate {
-		p.Tell("the message's deadline has passed, so it expires: replay it afterwards to send it anyway\n")
 	}
 }
