@@ -23,6 +23,8 @@ const rememberedLosses = 1000
 // recordLoss stores a notice of the loss, even if the backlog is full. It counts and logs the loss if that is new.
 // It returns the notice's id.
 func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error) {
+	r.lossesBegun.Add(1)
+	defer r.lossesEnded.Add(1)
 	reason := fitValue(text.Clip(loss.Reason, 600))
 	if loss.Messages > 0 {
 		reason = fmt.Sprintf("%d lost: %s", loss.Messages, reason)
@@ -65,10 +67,17 @@ func (l Loss) uuid() uuid.UUID { return deriveID(frozen.LostType+" "+l.Topic, l.
 func thisHour() string { return time.Now().UTC().Format("2006-01-02T15") }
 
 // countLosses counts the losses that no operator has acknowledged, whichever instance has noticed them.
-func (r *Receiver) countLosses(ctx context.Context, parked outbox.Stats) error {
+// The caller reads ended from lossesEnded before it reads parked. If recordLoss has run since, the count is dropped:
+// the new loss would be missing, or count twice.
+func (r *Receiver) countLosses(ctx context.Context, parked outbox.Stats, ended int64) error {
 	losses, err := statusreport.ReadLosses(ctx, r.outbox, parked)
-	if err == nil {
-		r.change(func(s *outbox.ReceiverState) { s.Losses = len(losses) })
+	if err != nil {
+		return err
 	}
-	return err
+	r.change(func(s *outbox.ReceiverState) {
+		if r.lossesBegun.Load() == ended {
+			s.Losses = len(losses)
+		}
+	})
+	return nil
 }

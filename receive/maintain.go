@@ -28,6 +28,7 @@ func (r *Receiver) maintain(ctx context.Context) {
 func (r *Receiver) maintainOnce(ctx context.Context, lately time.Duration) error {
 	brief, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	lossesEnded := r.lossesEnded.Load()
 	stats, err := r.outbox.Store().Stats(brief, r.outbox.DB(), 1)
 	if err != nil {
 		return r.wrap("count messages", err)
@@ -35,7 +36,7 @@ func (r *Receiver) maintainOnce(ctx context.Context, lately time.Duration) error
 	if r.positions.InMemory() {
 		_, _ = r.positions.Read(brief) // finds the table after a migration; a source that needs it reports failures
 	}
-	lossErr := r.countLosses(brief, stats)
+	lossErr := r.countLosses(brief, stats, lossesEnded)
 	mixedErr := r.reportMixed(brief, lately)
 	var decodeErr error
 	if stats.Retry > 0 {

@@ -170,6 +170,8 @@ type Receiver struct {
 	warnPositions   sync.Once     // logs that positions stay in memory
 	others          sync.Map      // the places of outboxes that are known to be others
 	insisting       atomic.Int64  // the calls of Insist that have failed, and try again
+	lossesBegun     atomic.Int64  // the calls of recordLoss that have begun
+	lossesEnded     atomic.Int64  // and those that have ended
 	connected       atomic.Bool   // the source of this run has reached its broker
 	unmixed         atomic.Bool   // Publish has found no producer in the outbox
 	// identity is the digest of the outbox's identity, or "" if that has none. It is nil until it has been read.
