@@ -59,8 +59,8 @@ func compete[T, O any](ctx context.Context, s *session, m measure[T], field []co
 			results[i] = result{c.name, got[i]}
 		}
 		title := m.name
-		if m.name == "steady" {
-			title = fmt.Sprintf("steady, %d/s", w.rate)
+		if byRate(m.name) {
+			title = fmt.Sprintf("%s, %d/s", m.name, w.rate)
 		}
 		if w.scene.name != "" {
 			title += ", " + w.scene.name
@@ -76,6 +76,9 @@ func compete[T, O any](ctx context.Context, s *session, m measure[T], field []co
 	return nil
 }
 
+// byRate reports whether a measure runs once for each of -rates.
+func byRate(measure string) bool { return measure == "steady" || measure == "statements" }
+
 // workloads returns the workloads with which a measure runs.
 func (s *session) workloads(measure string) (all []workload) {
 	switch {
@@ -83,7 +86,13 @@ func (s *session) workloads(measure string) (all []workload) {
 		for _, scene := range s.scenes {
 			w := s.workload
 			w.scene = scene
-			all = append(all, w)
+			if !byRate(measure) {
+				all = append(all, w)
+				continue
+			}
+			for _, w.rate = range s.rates {
+				all = append(all, w)
+			}
 		}
 	case measure == "steady":
 		for _, rate := range s.rates {

@@ -5,16 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"runtime/pprof"
 	"slices"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // A consumerTrial is one round of one consumer, with its own schema and stream.
@@ -23,7 +21,8 @@ type consumerTrial struct {
 	db      *database
 	stream  *stream
 	effects *effects
-	ours    *consumer.Consumer
+	ours    *consumer.Consumer // has created the tables, and never runs
+	tally   tally              // for the measure statements
 	consume consumeFunc
 }
 
@@ -32,6 +31,7 @@ type consumeFunc func(ctx context.Context, t *consumerTrial, b *trial.Broker) er
 
 var consumers = []contender[consumeFunc]{
 	{name: "ours", open: consumeOurs(handle)},
+	{name: "ours-no-retention", open: consumeOursWith(relay.Config{Retention: relay.NoRetention}, handle)},
 	{name: "loop", open: consumeLoop(1)},
 	{name: "watermill", open: consumeWatermill(1)},
 	{name: "loop-partitions", open: consumeLoop(partitions)},
@@ -42,33 +42,13 @@ var consumers = []contender[consumeFunc]{
 // variants are the further setups of our consumer, by engine.
 var variants = map[*engine][]contender[consumeFunc]{}
 
-// A scene is what -workloads chooses: the handlers' work, and the way to the database.
-type scene struct {
-	name       string
-	sharedRows bool // each message also updates one of the products
-	distant    bool // the consumer reaches the database through the delaying proxy
-}
-
-func (s scene) String() string { return s.name }
-
-var scenes = []scene{{name: "own-rows"}, {name: "shared-rows", sharedRows: true}, {name: "distant", distant: true}}
-
-var consumerMeasures = []measure[*consumerTrial]{
-	{
-		name: "drain", run: (*consumerTrial).drain, ratios: 4, base: "loop-workers",
-		columns: []string{"messages/s", "CPU, µs", "consumer, µs", "database, µs", "first commit, ms", "round trip, ms", "inbox, bytes"},
-	},
-	{name: "latency", run: (*consumerTrial).latency, columns: []string{"median, ms", "p99, ms", "sent/s"}},
-	{name: "memory", run: (*consumerTrial).memory, columns: []string{"peak, MB", "live heap, MB", "handled"}},
-}
-
 // runConsumers prints a table for each of the consumers' measures that the session names.
 func runConsumers(ctx context.Context, s *session, natsURL string) error {
 	field, err := choose(slices.Concat(consumers[:1], variants[s.engine], consumers[1:]), s.only)
 	if err != nil {
 		return fmt.Errorf("consumers on this engine: %w", err)
 	}
-	chosen, err := choose(consumerMeasures, cmp.Or(s.which, "drain,latency"))
+	chosen, err := choose(consumerMeasures, cmp.Or(s.which, "drain,steady,statements,latency"))
 	if err != nil {
 		return err
 	}
@@ -99,11 +79,16 @@ func (url natsServer) try(ctx context.Context, db *database, w workload, m measu
 			return nil, err
 		}
 	}
+	if m.name == "statements" {
+		if t.tally, err = t.effects.startTally(ctx, db); err != nil {
+			return nil, err
+		}
+	}
 	if t.stream, err = createStream(ctx, string(url)); err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, t.stream.remove(context.WithoutCancel(ctx))) }()
-	if t.ours, err = openOurs(ctx, t); err != nil { // so that no measure includes the migration
+	if t.ours, err = openOurs(ctx, t, relay.Config{}); err != nil { // so that no measure includes the migration
 		return nil, err
 	}
 	return m.run(t, ctx)
@@ -111,6 +96,14 @@ func (url natsServer) try(ctx context.Context, db *database, w workload, m measu
 
 // during runs the consumer until f returns. Then it checks the effects: those that b expects must all be there.
 func (t *consumerTrial) during(ctx context.Context, b *trial.Broker, f func(context.Context) error) error {
+	if err := t.run(ctx, b, f); err != nil {
+		return err
+	}
+	return t.effects.check(ctx, b.Len())
+}
+
+// run runs the consumer until f returns.
+func (t *consumerTrial) run(ctx context.Context, b *trial.Broker, f func(context.Context) error) error {
 	group, both := errgroup.WithContext(ctx)
 	running, stop := context.WithCancel(both)
 	pprof.Do(running, pprof.Labels("side", "consumer"), func(running context.Context) {
@@ -125,65 +118,5 @@ func (t *consumerTrial) during(ctx context.Context, b *trial.Broker, f func(cont
 		defer stop()
 		return f(both)
 	})
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	return t.effects.check(ctx, b.Len())
-}
-
-// drain times a backlog from the start of the consumer to its last commit.
-func (t *consumerTrial) drain(ctx context.Context) ([]float64, error) {
-	if err := source.Fill(ctx, t.messages, 1, t.stream.publish); err != nil {
-		return nil, err
-	}
-	trip, err := t.db.roundTrip(ctx)
-	if err != nil {
-		return nil, err
-	}
-	runtime.GC()
-	var took time.Duration
-	var own, server float64
-	b := trial.NewBroker(t.messages)
-	meter := startCPUMeter(ctx, t.db)
-	began := time.Now()
-	err = t.during(ctx, b, func(ctx context.Context) error {
-		err := b.Await(ctx, b.Len())
-		took = time.Since(began)
-		own, server = meter.microseconds()
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	size, err := t.effects.inboxBytes(ctx)
-	n := float64(t.messages)
-	first := (took - b.Span()).Seconds() * 1e3
-	return []float64{trial.PerSecond(t.messages, took), (own + server) / n, own / n, server / n, first, trip, size / n}, err
-}
-
-// latency publishes at a steady rate, and times each message from the start of its publish to its commit.
-func (t *consumerTrial) latency(ctx context.Context) ([]float64, error) {
-	p := &trial.Pace{Source: source, Rate: t.rate, Senders: 1}
-	counted := p.Count(t.duration)
-	lead := 1 + counted/4 // these messages only warm the consumer up
-	b := trial.NewBroker(lead + counted)
-	p.Send = func(ctx context.Context, n int, m outbox.Message) error {
-		b.Sent(n)
-		return t.stream.publish(ctx, m)
-	}
-	var rate float64
-	err := t.during(ctx, b, func(ctx context.Context) (err error) {
-		if _, _, err := p.Run(ctx, 1); err != nil {
-			return err
-		}
-		if err := b.Await(ctx, 1); err != nil { // the consumer has started
-			return err
-		}
-		if _, rate, err = p.Run(ctx, b.Len()-1); err != nil {
-			return err
-		}
-		return b.Await(ctx, b.Len())
-	})
-	median, p99 := b.Latency(lead)
-	return []float64{median, p99, rate}, err
+	return group.Wait()
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -9,15 +10,17 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // effects holds the tables that every consumer's handler writes to.
 type effects struct {
 	*statements
-	db         *sql.DB
-	sharedRows bool
-	every      int      // if above 0, one message in this many fails at its first attempt
-	failed     sync.Map // the numbers of the messages that have failed
+	db     *sql.DB
+	scene  scene
+	every  int      // if above 0, one message in this many fails at its first attempt
+	failed sync.Map // the numbers of the messages that have failed
 }
 
 // products is the number of shared rows.
@@ -29,18 +32,23 @@ func (e event) product() uint64 {
 }
 
 func createEffects(ctx context.Context, d *database, w workload) (*effects, error) {
-	f := &effects{statements: consumerSQL[d.engine], db: d.own, sharedRows: w.scene.sharedRows, every: w.fail}
+	f := &effects{statements: consumerSQL[d.engine], db: d.own, scene: w.scene, every: cmp.Or(w.fail, w.scene.fail)}
 	for _, statement := range f.create {
 		if _, err := f.db.ExecContext(ctx, statement); err != nil {
 			return nil, err
 		}
 	}
+	return f, errors.Join(f.fill(ctx, "products", products), f.fill(ctx, "accounts", trial.Keys))
+}
+
+// fill gives a table the rows 0 to n-1.
+func (f *effects) fill(ctx context.Context, table string, n int) error {
 	var rows []string
-	for id := range products {
+	for id := range n {
 		rows = append(rows, fmt.Sprintf("(%d)", id))
 	}
-	_, err := f.db.ExecContext(ctx, `INSERT INTO products (id) VALUES `+strings.Join(rows, ", "))
-	return f, err
+	_, err := f.db.ExecContext(ctx, `INSERT INTO `+table+` (id) VALUES `+strings.Join(rows, ", "))
+	return err
 }
 
 // apply is a handler's work for one message, with any driver's exec.
@@ -53,7 +61,12 @@ func apply[Result any](ctx context.Context, f *effects, exec func(context.Contex
 
 // finish is the part of [apply] after the insert.
 func finish[Result any](ctx context.Context, f *effects, exec func(context.Context, string, ...any) (Result, error), e event) error {
-	if f.sharedRows {
+	for _, statement := range f.further[:f.scene.kindOf(e.N).statements-1] {
+		if _, err := exec(ctx, statement, e.K); err != nil {
+			return err
+		}
+	}
+	if f.scene.sharedRows {
 		if _, err := exec(ctx, f.updateProduct, e.product()); err != nil {
 			return err
 		}
@@ -97,7 +110,7 @@ func (f *effects) check(ctx context.Context, n int) error {
 		return err
 	case missing+repeated+overtaken > 0:
 		return fmt.Errorf("%d effects are missing, %d repeated and %d out of order", missing, repeated, overtaken)
-	case f.sharedRows && updates != inserts:
+	case f.scene.sharedRows && updates != inserts:
 		return fmt.Errorf("the shared rows have %d updates for %d messages", updates, inserts)
 	}
 	return nil

@@ -29,13 +29,14 @@ func backlogs(n int) (all []contender[backlog]) {
 
 // tryBacklog measures our consumer with a backlog.
 func (url natsServer) tryBacklog(ctx context.Context, db *database, w workload, m measure[*consumerTrial], b backlog) ([]float64, error) {
+	w.scene.instances = 1 // the figures are those of the whole process
 	run := m.run
 	m.run = func(t *consumerTrial, ctx context.Context) ([]float64, error) {
 		send := t.stream.publish
 		if b.place == "table" {
 			send = t.store
 		}
-		if err := source.Fill(ctx, b.size, 1, send); err != nil {
+		if err := t.scene.fill(ctx, b.size, send); err != nil {
 			return nil, err
 		}
 		return run(t, ctx)

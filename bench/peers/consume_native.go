@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/postgres"
 )
@@ -25,20 +26,20 @@ func init() {
 	}
 }
 
-func shareTx(t *consumerTrial) {
-	t.ours.Configure(consumed.Type, consumer.Settings{ShareTx: true})
+func shareTx(_ *consumerTrial, c *consumer.Consumer, consumed outbox.Event[event]) {
+	c.Configure(consumed.Type, consumer.Settings{ShareTx: true})
 }
 
 // handlePgx is [handle] with pgx's own transaction, as the other consumers have.
-func handlePgx(t *consumerTrial) {
-	consumer.HandleWith(t.ours, postgres.Begin, consumed, func(ctx context.Context, tx pgx.Tx, e event) error {
+func handlePgx(t *consumerTrial, c *consumer.Consumer, consumed outbox.Event[event]) {
+	consumer.HandleWith(c, postgres.Begin, consumed, func(ctx context.Context, tx pgx.Tx, e event) error {
 		return apply(ctx, t.effects, tx.Exec, e)
 	})
 }
 
 // handlePgxBatch adds a handler that runs the same statements for each message, and sends those of a batch together.
-func handlePgxBatch(t *consumerTrial) {
-	consumer.HandleBatchWith(t.ours, postgres.Begin, consumed, func(ctx context.Context, tx pgx.Tx, events []event) error {
+func handlePgxBatch(t *consumerTrial, c *consumer.Consumer, consumed outbox.Event[event]) {
+	consumer.HandleBatchWith(c, postgres.Begin, consumed, func(ctx context.Context, tx pgx.Tx, events []event) error {
 		var batch pgx.Batch
 		queue := func(_ context.Context, query string, args ...any) (*pgx.QueuedQuery, error) {
 			return batch.Queue(query, args...), nil
@@ -53,8 +54,8 @@ func handlePgxBatch(t *consumerTrial) {
 }
 
 // handleMySQLBatch adds a handler that inserts a batch's rows in one statement, since the driver has no pipeline.
-func handleMySQLBatch(t *consumerTrial) {
-	consumer.HandleBatch(t.ours, consumed, func(ctx context.Context, tx *sql.Tx, events []event) error {
+func handleMySQLBatch(t *consumerTrial, c *consumer.Consumer, consumed outbox.Event[event]) {
+	consumer.HandleBatch(c, consumed, func(ctx context.Context, tx *sql.Tx, events []event) error {
 		var args []any
 		for _, e := range events {
 			args = append(args, e.K, e.N)

@@ -1,11 +1,15 @@
 package main
 
+import "context"
+
 // statements are an engine's SQL for the consumers' measures.
 type statements struct {
 	create                      []string // the table handled is the peers' inbox, and checkpoint is for consumeWorkers
 	recordID, saveCheckpoint    string
 	insertEffect, updateProduct string
-	compactInbox, inboxSize     string // empty if the engine gives no exact size
+	compactInbox, inboxSize     string   // empty if the engine gives no exact size
+	further                     []string // what a handler may run after insertEffect; each takes the key
+	startTally                  func(context.Context, *database) (tally, error)
 }
 
 var consumerSQL = map[*engine]*statements{
@@ -13,6 +17,8 @@ var consumerSQL = map[*engine]*statements{
 		create: []string{
 			`CREATE TABLE effects (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, k integer NOT NULL, n integer NOT NULL)`,
 			`CREATE TABLE products (id integer PRIMARY KEY, sold integer NOT NULL DEFAULT 0)`,
+			`CREATE TABLE accounts (id integer PRIMARY KEY, balance integer NOT NULL DEFAULT 0, changes integer NOT NULL DEFAULT 0)`,
+			`CREATE TABLE history (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, account integer NOT NULL, note varchar(100) NOT NULL)`,
 			`CREATE TABLE handled (id uuid PRIMARY KEY, at timestamptz NOT NULL DEFAULT now())`,
 			`CREATE TABLE checkpoint AS SELECT 0::bigint AS seq`,
 			`CHECKPOINT`,
@@ -23,11 +29,20 @@ var consumerSQL = map[*engine]*statements{
 		updateProduct:  `UPDATE products SET sold = sold + 1 WHERE id = $1`,
 		compactInbox:   `VACUUM FULL handled, ours_inbox`,
 		inboxSize:      `SELECT greatest(pg_total_relation_size('handled'), pg_total_relation_size('ours_inbox'))`,
+		further: []string{
+			`SELECT balance FROM accounts WHERE id = $1`,
+			`UPDATE accounts SET balance = balance + 1 WHERE id = $1`,
+			`INSERT INTO history (account, note) VALUES ($1, 'the balance has changed')`,
+			`UPDATE accounts SET changes = changes + 1 WHERE id = $1`,
+		},
+		startTally: tallyPostgres,
 	},
 	mysqlEngine: {
 		create: []string{
 			`CREATE TABLE effects (id bigint AUTO_INCREMENT PRIMARY KEY, k integer NOT NULL, n integer NOT NULL)`,
 			`CREATE TABLE products (id integer PRIMARY KEY, sold integer NOT NULL DEFAULT 0)`,
+			`CREATE TABLE accounts (id integer PRIMARY KEY, balance integer NOT NULL DEFAULT 0, changes integer NOT NULL DEFAULT 0)`,
+			`CREATE TABLE history (id bigint AUTO_INCREMENT PRIMARY KEY, account integer NOT NULL, note varchar(100) NOT NULL)`,
 			`CREATE TABLE handled (id binary(16) PRIMARY KEY, at datetime(6) NOT NULL DEFAULT now(6))`,
 			`CREATE TABLE checkpoint (seq bigint NOT NULL)`,
 			`INSERT INTO checkpoint VALUES (0)`,
@@ -36,5 +51,12 @@ var consumerSQL = map[*engine]*statements{
 		saveCheckpoint: `UPDATE checkpoint SET seq = ?`,
 		insertEffect:   `INSERT INTO effects (k, n) VALUES (?, ?)`,
 		updateProduct:  `UPDATE products SET sold = sold + 1 WHERE id = ?`,
+		further: []string{
+			`SELECT balance FROM accounts WHERE id = ?`,
+			`UPDATE accounts SET balance = balance + 1 WHERE id = ?`,
+			`INSERT INTO history (account, note) VALUES (?, 'the balance has changed')`,
+			`UPDATE accounts SET changes = changes + 1 WHERE id = ?`,
+		},
+		startTally: tallyMySQL,
 	},
 }

@@ -70,6 +70,7 @@ func TestConsumers(t *testing.T) {
 		url := startNATS(t)
 		for _, c := range []struct{ workload, args, want string }{
 			{"own-rows", "-measures drain,latency,memory -messages 500 -fail 7 -duration 20ms", "500 in table"},
+			{"failing", "-measures steady,statements -messages 50 -duration 20ms -only ours-no-retention,ours-batch,loop-workers", "statements, 50/s, failing"},
 			{"shared-rows", "-measures drain -messages 50", "drain, shared-rows"},
 			{"distant", "-measures drain -messages 50 -only ours-shared,loop-workers", "(1 ×)"},
 		} {

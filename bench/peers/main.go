@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -60,16 +61,16 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	flags.StringVar(&s.only, "only", "", "contenders, separated by commas (default all)")
 	flags.StringVar(&s.which, "measures", "", "measures, separated by commas (default all but memory and outage)")
 	natsURL := flags.String("nats", "", "measure consumers, on this NATS server and PostgreSQL or MySQL")
-	workloads := flags.String("workloads", "own-rows", "with -nats: own-rows, shared-rows or distant, separated by commas")
+	workloads := flags.String("workloads", "service", "with -nats: service, failing, own-rows, shared-rows or distant, separated by commas")
 	kafka := flags.Bool("kafka", false, "measure the command beside Debezium, from PostgreSQL to a Kafka that this starts")
 	flags.IntVar(&s.rounds, "rounds", 5, "rounds of each measure")
 	profile := flags.String("cpuprofile", "", "write a CPU profile to this `file`")
 	flags.IntVar(&s.messages, "messages", 50_000, "messages in a backlog")
 	flags.IntVar(&s.batch, "batch", 1000, "messages in a batch, except for steady")
 	flags.IntVar(&s.rate, "rate", 500, "messages per second, for latency")
-	rates := flags.String("rates", "50,500,2000", "messages per second, for steady")
+	rates := flags.String("rates", "", "messages per second, for steady and statements (default 50,500,2000; with -nats, 50)")
 	flags.IntVar(&s.fail, "fail", 0, "with -nats, one message in this many fails at its first attempt")
-	flags.DurationVar(&s.duration, "duration", 2*time.Second, "length of a round of latency, steady or memory; for outage, how long latency must stay normal")
+	flags.DurationVar(&s.duration, "duration", 2*time.Second, "length of a round of latency, steady, statements or memory; for outage, how long latency must stay normal")
 	flags.DurationVar(&s.downtime, "outage", time.Minute, "time from Kafka's stop to its restart, for outage")
 	flags.IntVar(&s.outageRate, "outage-rate", 5000, "messages per second, for outage")
 	if err := flags.Parse(args); err != nil {
@@ -78,7 +79,11 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	if min(s.rounds, s.messages, s.batch, s.rate, s.outageRate) <= 0 || min(s.duration, s.downtime) <= 0 {
 		return errors.New("rounds, messages, batch, rate, duration, outage and outage-rate must be above 0")
 	}
-	for text := range strings.SplitSeq(*rates, ",") {
+	usual := "50,500,2000"
+	if *natsURL != "" {
+		usual = "50"
+	}
+	for text := range strings.SplitSeq(cmp.Or(*rates, usual), ",") {
 		rate, err := strconv.Atoi(text)
 		if err != nil || rate <= 0 {
 			return errors.New("rates must be numbers above 0, separated by commas")

@@ -15,8 +15,9 @@ import (
 // The fields of /proc/PID/stat, counted from the one after the program's name.
 const (
 	statParent   = 1
-	statFirstCPU = 11 // user and system time of the process, then of its ended children
-	statLastCPU  = 14
+	statFirstCPU = 11 // user and system time of the process
+	statEndedCPU = 13 // the same of its ended children
+	statThreads  = 17
 	tick         = 10 * time.Millisecond
 )
 
@@ -41,9 +42,11 @@ func cpuTime(pid int) (sum time.Duration) {
 	for _, dir := range all {
 		id, _ := strconv.Atoi(filepath.Base(dir))
 		if _, fields := stat(id); fields != nil && (id == pid || fields[statParent] == pid) {
-			for _, ticks := range fields[statFirstCPU : statLastCPU+1] {
-				sum += time.Duration(ticks) * tick
+			own := ticks(fields, statFirstCPU)
+			if fields[statThreads] == 1 {
+				own = max(own, threadTime(id))
 			}
+			sum += own + ticks(fields, statEndedCPU)
 		}
 	}
 	return sum
@@ -55,7 +58,25 @@ func ownCPUTime() time.Duration {
 	if fields == nil {
 		return 0
 	}
-	return time.Duration(fields[statFirstCPU]+fields[statFirstCPU+1]) * tick
+	return max(ticks(fields, statFirstCPU), threadTime(os.Getpid()))
+}
+
+// ticks returns the sum of a user time and the system time that follows it.
+func ticks(fields []int, user int) time.Duration {
+	return time.Duration(fields[user]+fields[user+1]) * tick
+}
+
+// threadTime returns the CPU time of a process's living threads, or 0 if the kernel does not tell. It is exact, while
+// a tick is more than some sessions use in a whole round.
+func threadTime(pid int) (sum time.Duration) {
+	all, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid)) // the pattern is valid
+	for _, file := range all {
+		var ran time.Duration
+		text, _ := os.ReadFile(file)
+		_, _ = fmt.Sscan(string(text), &ran)
+		sum += ran
+	}
+	return sum
 }
 
 // status returns a number from /proc/PID/status, or 0 if there is no such process.
