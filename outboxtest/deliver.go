@@ -39,8 +39,15 @@ func Published(tb testing.TB, o *outbox.Outbox) []relay.Message {
 // do, as [Drain] does. It does not use the consumer's source. A message without an ID gets a new one; to test a
 // duplicate, pass the same ID twice. A type without a handler does not wait for a deploy.
 //
-// The error gives the reason if a message dies, or if one that died earlier holds a key of these messages. Without
-// messages, any dead one is an error.
+// Deliver retries at once, whatever delay a handler asks for. It returns an error if a message dies, or if it
+// gives up. [errors.Is] and [errors.As] find the last error that each such message had in this call. Deliver gives up:
+//
+//   - after 100 tries of a message that cost no attempt, as with [consumer.RetryLater] and [consumer.Unavailable], while no other makes progress;
+//   - after about 1,000 failures of one message;
+//   - once handlers have added 1,000 messages to the consumer's own outbox, and ten for each that was there.
+//
+// The message then holds its key, and the next Deliver tries it again. A message that failed in an earlier
+// call is an error only if it holds a key of these messages, or if there are none. A paused message waits, and is no error.
 func Deliver(ctx context.Context, c *consumer.Consumer, messages ...outbox.Message) error {
 	batch := make([]relay.Message, len(messages))
 	for i, m := range messages {
@@ -49,7 +56,7 @@ func Deliver(ctx context.Context, c *consumer.Consumer, messages ...outbox.Messa
 		}
 		batch[i].Message = m
 	}
-	earlier, err := dead(ctx, c)
+	earlier, err := parked(ctx, c.Outbox(), outbox.Dead, outbox.Retry)
 	if err != nil {
 		return err
 	}
@@ -58,23 +65,36 @@ func Deliver(ctx context.Context, c *consumer.Consumer, messages ...outbox.Messa
 	if len(errs) > 0 {
 		return fmt.Errorf("deliver: %w", errs[0])
 	}
-	if err := Drain(ctx, c.Outbox(), c); err != nil {
+	d := newDrainer(c.Outbox(), c)
+	waiting, err := d.drain(ctx)
+	if err != nil {
+		return fmt.Errorf("drain: %w", err)
+	}
+	dead, err := parked(ctx, c.Outbox(), outbox.Dead)
+	if err != nil {
 		return err
 	}
-	now, err := dead(ctx, c)
-	for _, d := range now {
-		old := slices.ContainsFunc(earlier, func(e outbox.Parked) bool { return e.ID == d.ID })
-		holds := slices.ContainsFunc(messages, func(m outbox.Message) bool { return d.Key.Valid && m.HasKey() && m.Key == d.Key.V })
-		if !old || holds || len(messages) == 0 {
-			if given := slices.ContainsFunc(batch, func(m relay.Message) bool { return m.ID == d.ID }); !given && !old && strings.HasPrefix(d.Reason, "no handler") {
-				d.Reason += "; if it is a handler's follow-up event, enqueue it in another outbox than the consumer's: see NewConsumer"
-			}
-			return fmt.Errorf("deliver: message %s of type %q is dead: %s", uuid.UUID(d.ID), d.Type, d.Reason)
-		}
+	failed := concerning(batch, earlier, slices.Concat(dead, waiting))
+	if err := d.tally.explain(failed); err != nil {
+		return fmt.Errorf("deliver: %w", err)
 	}
-	return err
+	return nil
 }
 
-func dead(ctx context.Context, c *consumer.Consumer) ([]outbox.Parked, error) {
-	return c.Outbox().Parked(ctx, outbox.Filter{All: true, States: []string{outbox.Dead}}, 0, outbox.DefaultCount)
+// concerning returns the failed messages that a delivery of batch reports. The earlier ones had failed before it.
+func concerning(batch []relay.Message, earlier, failed []outbox.Parked) []outbox.Parked {
+	var found []outbox.Parked
+	for _, p := range failed {
+		old := slices.ContainsFunc(earlier, func(e outbox.Parked) bool { return e.ID == p.ID && e.State == p.State })
+		given := slices.ContainsFunc(batch, func(m relay.Message) bool { return m.ID == p.ID })
+		holds := slices.ContainsFunc(batch, func(m relay.Message) bool { return p.Key.Valid && m.HasKey() && m.Key == p.Key.V })
+		if !given && !old && strings.HasPrefix(p.Reason, "no handler") {
+			p.Reason += "; if it is a handler's follow-up event, enqueue it in another outbox than the consumer's: see NewConsumer"
+		}
+		stillWaits := given && p.State == outbox.Retry
+		if !old || holds || stillWaits || len(batch) == 0 {
+			found = append(found, p)
+		}
+	}
+	return found
 }

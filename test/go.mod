@@ -13,6 +13,7 @@ exclude (
 
 require (
 	github.com/Azure/go-amqp v1.7.0
+	github.com/DATA-DOG/go-txdb v0.2.1
 	github.com/aws/aws-sdk-go-v2 v1.36.3
 	github.com/aws/aws-sdk-go-v2/service/sns v1.34.2
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.38.1
