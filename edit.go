@@ -182,7 +182,7 @@ func (l *editList) add(ctx context.Context, e Edit) error {
 	}
 	old := plan.Old
 	l.states[plan.state()]++
-	if selection.Overdue(old, l.now, l.controls.Rules) {
+	if selection.Overdue(old, plan.deadline, l.now, l.controls.Rules) {
 		l.overdue++
 	}
 	switch {

@@ -36,7 +36,8 @@ type editor struct {
 // An editPlan is an edit that has passed all checks.
 type editPlan struct {
 	optional.Edit
-	rest selection.Rest
+	rest     selection.Rest
+	deadline time.Time // zero if the message has none
 }
 
 // state returns the message's state as operators see it.
@@ -110,7 +111,12 @@ func (ed *editor) plan(ctx context.Context, e Edit) (*editPlan, error) {
 	if err := o.checkNewPayload(e, old); err != nil {
 		return nil, err
 	}
-	return &editPlan{optional.Edit{Old: old, Headers: headers, Payload: e.Payload}, rest}, nil
+	encoded, err := json.Marshal(headers)
+	if err != nil {
+		return nil, err
+	}
+	edit := optional.Edit{Old: old, Headers: string(encoded), Payload: e.Payload}
+	return &editPlan{Edit: edit, rest: rest, deadline: frozen.ParseExpiry(headers[frozen.ExpiryHeader])}, nil
 }
 
 // find returns the id's dead row, or else its parked row in another state.
@@ -190,28 +196,27 @@ func (o *Outbox) awaitPause(ctx context.Context) error {
 }
 
 // editedHeaders returns m's headers with one more edit counted. It refuses a message that no payload can repair.
-func editedHeaders(m *Parked) (string, error) {
+func editedHeaders(m *Parked) (map[string]string, error) {
 	var headers map[string]string
 	err := json.Unmarshal([]byte(m.Headers), &headers)
 	row := frozen.Decode(frozen.Stored{State: m.State, Type: m.Type, Headers: headers})
 	switch {
 	case IsErased(m.Headers):
-		return "", invalidEdit("message", "was erased: discard it")
+		return nil, invalidEdit("message", "was erased: discard it")
 	case err != nil:
-		return "", invalidEdit("message", "has headers that are not a JSON object of strings: discard it, and enqueue it again")
+		return nil, invalidEdit("message", "has headers that are not a JSON object of strings: discard it, and enqueue it again")
 	case row.Loss:
-		return "", invalidEdit("message", "is the notice of a loss: discard it")
+		return nil, invalidEdit("message", "is the notice of a loss: discard it")
 	case row.Undecodable && m.State != Dead:
-		return "", invalidEdit("message", "is undecodable, so a receiver may be reading it: wait until it is dead")
+		return nil, invalidEdit("message", "is undecodable, so a receiver may be reading it: wait until it is dead")
 	case row.Undecodable && !frozen.Redecodes(headers):
-		return "", invalidEdit("message", "cannot be decoded again: discard it, and have its producer send it again")
+		return nil, invalidEdit("message", "cannot be decoded again: discard it, and have its producer send it again")
 	case headers == nil:
 		headers = make(map[string]string)
 	}
 	edits, _ := strconv.Atoi(headers[HeaderEdited]) // 0 without the header
 	headers[HeaderEdited] = strconv.Itoa(edits + 1)
-	encoded, err := json.Marshal(headers)
-	return string(encoded), err
+	return headers, nil
 }
 
 func (o *Outbox) checkNewPayload(e Edit, old *Parked) error {
