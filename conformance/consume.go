@@ -25,8 +25,30 @@ import (
 // This file runs receivers and consumers. A handler's effect is to enqueue its message in the scenario's outbox,
 // and a relay publishes that. So the history shows an effect that is lost, repeated, altered or out of order.
 
-// numbered is the usual type of incoming messages.
-var numbered = outbox.Event[int64]{Type: "numbered"}
+// The usual types of incoming messages. Each consumer has a handler for each.
+var (
+	placed     = outbox.Event[int64]{Type: "placed"}
+	usualTypes = []outbox.Event[int64]{placed, {Type: "paid"}, {Type: "shipped"}}
+)
+
+// typeOf spreads a key's messages over the usual types. After the first, they come in pairs, which a batch can hold.
+func typeOf(m *outbox.Message) outbox.Event[int64] {
+	return usualTypes[int(m.Revision/2)%len(usualTypes)]
+}
+
+// handleAll adds a handler for each usual type.
+func handleAll(c *consumer.Consumer, handler func(context.Context, *sql.Tx, int64) error) {
+	for _, e := range usualTypes {
+		consumer.Handle(c, e, handler)
+	}
+}
+
+// handleAllInBatches adds a batch handler for each usual type.
+func handleAllInBatches(c *consumer.Consumer, handler func(context.Context, *sql.Tx, []int64) error) {
+	for _, e := range usualTypes {
+		consumer.HandleBatch(c, e, handler)
+	}
+}
 
 // origin is the source attribute of all incoming messages.
 const origin = "/conformance"
@@ -35,10 +57,14 @@ var silent = slog.New(slog.DiscardHandler)
 
 // incoming turns messages into those of another service, and adds them to the history as committed.
 func (t *trial) incoming(messages ...outbox.Message) []relay.Message {
-	return t.incomingAs(numbered, committed, messages...)
+	var all []relay.Message
+	for _, m := range messages {
+		all = append(all, t.incomingAs(typeOf(&m), committed, m)...)
+	}
+	return all
 }
 
-// incomingAs is like incoming, with another type or fate.
+// incomingAs is like incoming, with one type and any fate.
 func (t *trial) incomingAs(e outbox.Event[int64], f fate, messages ...outbox.Message) []relay.Message {
 	all := make([]relay.Message, len(messages))
 	for i, m := range messages {
@@ -170,16 +196,21 @@ func (t *trial) bareConsumer(in *outbox.Outbox, cfg consumer.Config) *consumer.C
 	return c
 }
 
-// newConsumer is like bareConsumer, but adds a handler. After its effect, that returns the result of then.
+// newConsumer is like bareConsumer, but adds the handlers. After its effect, each returns the result of then.
 func (t *trial) newConsumer(in *outbox.Outbox, cfg consumer.Config, then func(context.Context, *sql.Tx, *relay.Message) error) *consumer.Consumer {
 	c := t.bareConsumer(in, cfg)
-	consumer.Handle(c, numbered, func(ctx context.Context, tx *sql.Tx, _ int64) error {
-		m := consumer.Message(ctx)
-		if err := t.takeEffect(ctx, tx, &m); err != nil || then == nil {
-			return err
-		}
-		return then(ctx, tx, &m)
-	})
+	for _, e := range usualTypes {
+		consumer.Handle(c, e, func(ctx context.Context, tx *sql.Tx, _ int64) error {
+			m := consumer.Message(ctx)
+			if m.Type != e.Type {
+				t.breach("the handler of %q got a message of the type %q", e.Type, m.Type)
+			}
+			if err := t.takeEffect(ctx, tx, &m); err != nil || then == nil {
+				return err
+			}
+			return then(ctx, tx, &m)
+		})
+	}
 	return c
 }
 

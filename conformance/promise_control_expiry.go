@@ -193,7 +193,7 @@ var consumerHonorsDeadline = Scenario{
 	run: func(t *trial) {
 		in, deadline := t.second(), t.now()
 		doomed := []outbox.Message{t.until("key", deadline), t.until("", deadline)}
-		stale := t.incomingAs(numbered, withdrawn, doomed...)
+		stale := t.incomingAs(placed, withdrawn, doomed...)
 		fresh := t.incoming(t.lasting("key"), t.until("", deadline.Add(belowSkew+t.target.Timeout)))
 		t.awaitPast(deadline)
 		t.start()

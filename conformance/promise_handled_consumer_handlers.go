@@ -24,7 +24,7 @@ var batchIsSplit = Scenario{
 		f := &feed{t: t}
 		f.add(receive.Batch, deliveries(all...)...)
 		c := t.bareConsumer(in, consumer.Config{Source: f})
-		consumer.HandleBatch(c, numbered, func(ctx context.Context, tx *sql.Tx, values []int64) error {
+		handleAllInBatches(c, func(ctx context.Context, tx *sql.Tx, values []int64) error {
 			batched.CompareAndSwap(false, len(values) > 1)
 			for _, m := range consumer.Messages(ctx) {
 				if err := t.takeEffect(ctx, tx, &m); err != nil {

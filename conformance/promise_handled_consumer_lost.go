@@ -40,7 +40,7 @@ var lostMachineFreesItsLocks = Scenario{
 		first, err := consumer.New(t.boxOf(new(in.Tables()), distant, t.target.Dialect), cfg)
 		t.must(err, "new consumer")
 		var lost atomic.Bool
-		consumer.Handle(first, numbered, func(ctx context.Context, tx *sql.Tx, _ int64) error {
+		handleAll(first, func(ctx context.Context, tx *sql.Tx, _ int64) error {
 			m := consumer.Message(ctx)
 			if err := t.takeEffect(ctx, tx, &m); err != nil {
 				return err

@@ -32,7 +32,7 @@ var sharedTxIsAtomic = Scenario{
 	Promise: "messages that share a transaction take effect together or not at all, a failure blames none of them, and a duplicate among them is dropped",
 	shareTx: true,
 	run: func(t *trial) {
-		all := t.incoming(t.spread(6, inTurn(2))...)
+		all := t.incomingAs(placed, committed, t.spread(6, inTurn(2))...) // a transaction has one type
 		cured := false
 		transactions := make(map[*sql.Tx]bool)
 		c := t.newConsumer(t.box, consumer.Config{}, func(_ context.Context, tx *sql.Tx, m *relay.Message) error {
@@ -70,7 +70,7 @@ var batchDeadlockIsFree = Scenario{
 		in := t.second()
 		c := t.bareConsumer(in, consumer.Config{Concurrency: 8, Handlers: consumer.Settings{BatchSize: 4, Timeout: t.target.Timeout}})
 		var batches atomic.Int64
-		consumer.HandleBatch(c, numbered, func(ctx context.Context, tx *sql.Tx, batch []int64) error {
+		handleAllInBatches(c, func(ctx context.Context, tx *sql.Tx, batch []int64) error {
 			if side := int(batches.Add(1)) - 1; side < 2 && len(batch) > 1 {
 				if err := d.enter(ctx, tx, side); err != nil {
 					return err

@@ -25,7 +25,7 @@ var lostCommitIsRepeated = Scenario{
 	run: func(t *trial) {
 		f := &feed{t: t}
 		c := t.bareConsumer(t.box, consumer.Config{Source: f})
-		consumer.Handle(c, numbered, func(context.Context, *sql.Tx, int64) error { return nil })
+		handleAll(c, func(context.Context, *sql.Tx, int64) error { return nil })
 		var mu sync.Mutex
 		var effects []int64
 		toLose := map[int64]bool{2: true, 4: true} // the next handler must notice the first loss, and the settle the second
