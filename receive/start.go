@@ -56,10 +56,6 @@ func (r *Receiver) prepare(ctx context.Context, source Source) (Source, error) {
 // atStart returns the source, set to the consumer's start. The receivers' reports carry that start from one run to
 // the next, and show whether the consumer is new, if they could be read.
 func (r *Receiver) atStart(ctx context.Context, source Source, earlier []outbox.ReceiverState, reportsRead bool) Source {
-	starter, ok := As[Starter](source)
-	if !ok {
-		return source
-	}
 	start := r.cfg.Start
 	ranBefore := false
 	for _, s := range earlier {
@@ -71,16 +67,27 @@ func (r *Receiver) atStart(ctx context.Context, source Source, earlier []outbox.
 			start = s.Start
 		}
 	}
+	starter, hasHistory := As[Starter](source)
 	if reportsRead && !ranBefore {
-		from := "the oldest message"
-		if !start.IsZero() {
-			from = start.UTC().Format(time.RFC3339)
-		}
-		r.log.WarnContext(ctx, "this consumer is new: if it was only renamed, stop it and restore its name, or it will repeat or miss effects", "from", from)
+		r.logNew(ctx, start, hasHistory)
 	}
-	if start.IsZero() {
+	if start.IsZero() || !hasHistory {
 		return source
 	}
 	r.change(func(s *outbox.ReceiverState) { s.Start = start.UTC() })
 	return starter.StartingAt(start)
+}
+
+// logNew says where a new consumer starts. Only the source learns whether the group exists, and it then logs the place.
+func (r *Receiver) logNew(ctx context.Context, start time.Time, hasHistory bool) {
+	if !hasHistory {
+		r.log.InfoContext(ctx, "this consumer is new, and gets only what its source has yet to deliver: to start over, have the producers run `outbox replay`")
+		return
+	}
+	from := "the oldest message"
+	if !start.IsZero() {
+		from = start.UTC().Format(time.RFC3339)
+	}
+	r.log.WarnContext(ctx, "this consumer is new: if it was only renamed, stop it and restore its name, or it will repeat or miss effects",
+		"from", "where its group is, if the broker has that group; otherwise "+from)
 }

@@ -68,3 +68,20 @@ func TestSourceWithoutHistoryRefusesAStart(t *testing.T) {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }
+
+func TestNewConsumerOfAQueueNamesTheReplay(t *testing.T) {
+	o := outboxtest.New(t, outbox.Config{})
+	for _, isNew := range []bool{true, false} {
+		var log strings.Builder
+		r, err := receive.New(o, receive.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		err = r.Run(ctx, struct{ receive.Source }{rewinding{began: func(time.Time) { stop() }}})
+		stop()
+		if err != nil || strings.Contains(log.String(), "outbox replay") != isNew {
+			t.Errorf("new: %t: got the error %v; the log is:\n%s", isNew, err, &log)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // adopt gives every partition with a leader a position, flags those that need a decision, and returns a survey with the result.
@@ -17,7 +18,7 @@ func (m *member) adopt(ctx context.Context) (*survey, error) {
 		if err != nil {
 			return nil, err
 		}
-		pl := &plan{survey: s, m: m, losses: m.otherOutboxes(s)}
+		pl := &plan{survey: s, m: m, losses: m.otherOutboxes(s), inherited: make(offsets)}
 		if err := pl.create(ctx); err != nil {
 			return nil, err
 		}
@@ -29,7 +30,24 @@ func (m *member) adopt(ctx context.Context) (*survey, error) {
 			backoff.Sleep(ctx, yieldFor)
 		case err != nil, len(pl.moves) == 0:
 			return s, err
+		default:
+			pl.logInherited(ctx)
 		}
+	}
+}
+
+// logInherited logs where a new consumer starts in each topic that its group has read before.
+func (pl *plan) logInherited(ctx context.Context) {
+	starts := make(map[string]map[int32]int64)
+	for p, offset := range pl.inherited {
+		if starts[p.topic] == nil {
+			starts[p.topic] = make(map[int32]int64)
+		}
+		starts[p.topic][p.number] = offset
+	}
+	command := "kafka-consumer-groups.sh --bootstrap-server HOST:PORT --delete --group " + shell.Quote(pl.m.group)
+	for topic, byPartition := range starts {
+		pl.m.tracker.LogExistingGroup(ctx, command, "group", pl.m.group, "topic", topic, "offsets", byPartition)
 	}
 }
 
@@ -62,6 +80,9 @@ func (pl *plan) create(ctx context.Context) error {
 			}
 			if pl.unstored[p] {
 				suspect[p] = at.offset
+			}
+			if !pl.past.Joined && pl.hasOffset(p) && at.offset == pl.commits[p].offset {
+				pl.inherited[p] = at.offset
 			}
 			creation := pl.m.creation(p, at, origin{first: at.offset, partitions: original})
 			creation.Asked = pl.began // an older receiver may own the partition

@@ -13,6 +13,8 @@ type plan struct {
 	m      *member
 	losses []receive.Loss
 	moves  []position.Move
+	// inherited holds the offsets that a new consumer takes from its group.
+	inherited offsets
 	// unstored holds the result of the last call of verify.
 	unstored map[partitionOf]bool
 

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -26,6 +29,19 @@ func (r *reader) adopt(ctx context.Context, v view, since time.Time) (mark, erro
 		return at, err
 	}
 	return r.passOthers(ctx, v, at)
+}
+
+// logIfInherited logs where a new consumer starts in a durable that it has not created.
+func (r *reader) logIfInherited(ctx context.Context, v view, at mark) {
+	if r.wasMissing || r.memory.Past().Joined || r.inboxCovers(v) {
+		return
+	}
+	command := "nats consumer rm " + shell.Quote(r.Stream) + " " + shell.Quote(r.Durable)
+	args := []any{"durable", r.Durable, "stream", r.Stream, "sequence", at.seq + 1}
+	if r.retains(jetstream.InterestPolicy) || r.retains(jetstream.WorkQueuePolicy) {
+		args = append(args, "beware", "this stream keeps no history: keep the durable, and have the producers run `outbox replay` instead")
+	}
+	r.tracker.LogExistingGroup(ctx, command, args...)
 }
 
 // firstMark returns the first position that this process has known, unless the database has gone back even further.

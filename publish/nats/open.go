@@ -166,6 +166,9 @@ func (r *reader) enter(ctx context.Context, v view, all position.Snapshot) (at m
 		moves = append(moves, position.Move{Key: p.Key, From: p.Offset})
 	}
 	err = r.tracker.Move(ctx, moves...)
+	if err == nil && len(here) == 0 {
+		r.logIfInherited(ctx, v, at)
+	}
 	if err == nil && undecided {
 		return at, position.ErrElsewhere // the caller reads the position again
 	}

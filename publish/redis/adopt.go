@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -77,6 +78,12 @@ func (r *reader) adopt(ctx context.Context, v view, at mark, past receive.Past) 
 	}
 	at.count = v.count(at.id, at.count)
 	return at, err
+}
+
+// logInherited logs where a new consumer starts in a group that it has not created.
+func (r *reader) logInherited(ctx context.Context, at mark) {
+	command := "redis-cli XGROUP DESTROY " + shell.Quote(r.stream) + " " + shell.Quote(r.name)
+	r.tracker.LogExistingGroup(ctx, command, "group", r.name, "stream", r.stream, "after", at.id.String())
 }
 
 // checkStored reports if the inbox lacks the newest entry up to last, and should have it. The caller may already expect that.

@@ -59,6 +59,9 @@ func (r *reader) tryAlign(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if o.Offset == "" && !past.Joined && at.id != r.start {
+		r.logInherited(ctx, at)
+	}
 	if at.id.before(r.at.id) {
 		r.leads.Reset()
 	}

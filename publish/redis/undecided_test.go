@@ -40,16 +40,24 @@ func (d *database) wantUndecided(b *broker) {
 
 func TestSecondCutover(t *testing.T) {
 	t.Parallel()
-	cutovertest.Run(t, func(t *testing.T) cutovertest.Group {
-		t.Helper()
-		b := newBroker(t)
-		return cutovertest.Group{
-			Name: numbered.Consumer, Topic: orders,
-			Source: func() receive.Source { return b.source(t, "", orders) },
-			Send:   func(n int) { b.add(t, orders, n, n, 0) },
-			Pass:   func(n int) { b.must(t, "xgroup", "setid", orders, numbered.Consumer, n) },
-		}
-	})
+	cutovertest.Run(t, newGroup)
+}
+
+func TestNewDatabase(t *testing.T) {
+	t.Parallel()
+	cutovertest.RunNewDatabase(t, "after=2-0", newGroup)
+}
+
+func newGroup(t *testing.T) cutovertest.Group {
+	t.Helper()
+	b := newBroker(t)
+	return cutovertest.Group{
+		Name: numbered.Consumer, Topic: orders,
+		Source: func() receive.Source { return b.source(t, "", orders) },
+		Send:   func(n int) { b.add(t, orders, n, n, 0) },
+		Pass:   func(n int) { b.must(t, "xgroup", "setid", orders, numbered.Consumer, n) },
+		Delete: func() { b.must(t, "xgroup", "destroy", orders, numbered.Consumer) },
+	}
 }
 
 // The messages in between take several batches and a restart, and one decision covers them all.

@@ -65,6 +65,7 @@ func testPositions(t *testing.T, r reader) {
 		"NewPartitionWhileRunning": newPartitionWhileRunning,
 		"NewPartitionAtUpgrade":    newPartitionAtUpgrade,
 		"SecondCutover":            secondCutover,
+		"NewDatabaseFindsGroup":    newDatabaseFindsGroup,
 		"CrashWhileAdopting":       crashWhileAdopting,
 
 		"DurableMirrorResumes":            durably(mirrorResumes),

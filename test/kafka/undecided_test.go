@@ -5,6 +5,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/testing/cutovertest"
 	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/test/internal/kafkatest"
 )
 
 // awaitUndecided runs an instance until it warns.
@@ -16,16 +17,23 @@ func (t *trial) awaitUndecided() {
 }
 
 func secondCutover(parent *trial) {
-	cutovertest.Run(parent.T, func(t *testing.T) cutovertest.Group {
-		t.Helper()
-		own := newTrial(t, parent.r)
-		return cutovertest.Group{
-			Name: own.topic, Topic: own.topic,
-			Source: func() receive.Source { return own.r.source(t, own.topic) },
-			Send:   func(n int) { own.send(n, n+1) },
-			Pass:   func(n int) { own.commit(int64(n), "another program") },
-		}
-	})
+	cutovertest.Run(parent.T, parent.r.newGroup)
+}
+
+func newDatabaseFindsGroup(parent *trial) {
+	cutovertest.RunNewDatabase(parent.T, "offsets=map[0:2]", parent.r.newGroup)
+}
+
+func (r reader) newGroup(t *testing.T) cutovertest.Group {
+	t.Helper()
+	own := newTrial(t, r)
+	return cutovertest.Group{
+		Name: own.topic, Topic: own.topic,
+		Source: func() receive.Source { return own.r.source(t, own.topic) },
+		Send:   func(n int) { own.send(n, n+1) },
+		Pass:   func(n int) { own.commit(int64(n), "another program") },
+		Delete: func() { must(t, kafkatest.DeleteGroup(t.Context(), own.k, own.topic)) },
+	}
 }
 
 // The waiting partition keeps the other program's offset, so that program can go on. A reset to the position ends the wait.

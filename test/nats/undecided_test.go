@@ -55,6 +55,23 @@ func (s *shop) awaitStopNote(m *memory, run func()) {
 	})
 }
 
+func TestNewDatabase(t *testing.T) {
+	long.Slow(t, "runs many sources")
+	t.Parallel()
+	b := natstest.New(t, natstest.Config{})
+	cutovertest.RunNewDatabase(t, "sequence=3", func(t *testing.T) cutovertest.Group {
+		t.Helper()
+		s := newShop(t, b.Address, jetstream.StreamConfig{})
+		return cutovertest.Group{
+			Name: numbered.Consumer, Topic: s.name,
+			Source: func() receive.Source { return s.source(nats.SourceConfig{}) },
+			Send:   func(int) { s.send(1, 0) },
+			Pass:   func(n int) { s.replaceDurable(uint64(n) + 1) },
+			Delete: func() { s.must(s.js.DeleteConsumer(t.Context(), s.name, numbered.Consumer)) },
+		}
+	})
+}
+
 func TestSecondCutover(t *testing.T) {
 	long.Slow(t, "runs many sources")
 	t.Parallel()

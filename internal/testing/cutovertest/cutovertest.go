@@ -1,13 +1,16 @@
-// Package cutovertest hands a consumer's group from real receivers to another program, and back.
+// Package cutovertest hands a consumer's group from real receivers to another program, and back, or to a new database.
 package cutovertest
 
 import (
+	"cmp"
 	"context"
+	"io"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/engine"
@@ -29,6 +32,8 @@ type Group struct {
 	Send func(n int)
 	// Pass moves the group past all n messages, as another program or a tool does. No receiver runs.
 	Pass func(n int)
+	// Delete deletes the group. Only [RunNewDatabase] needs it.
+	Delete func()
 	// StopNote is what a source adds to the note of its position when it stops. Optional.
 	StopNote string
 }
@@ -67,6 +72,8 @@ type cutover struct {
 	group  Group
 	outbox *outbox.Outbox
 	sent   int
+	from   time.Time // the receivers' start
+	log    io.Writer // if set, replaces the test's output
 }
 
 // leaveAndReturn stores the messages 1 and 2, passes 3 to 5, and sends 6. It leaves two receivers waiting.
@@ -140,8 +147,8 @@ func (c *cutover) check(want []string) {
 
 // start starts a receiver.
 func (c *cutover) start() (stop func()) {
-	log := slog.New(slog.NewTextHandler(c.Output(), nil))
-	r, err := receive.New(c.outbox, receive.Config{Name: c.group.Name, Plain: true, Logger: log})
+	log := slog.New(slog.NewTextHandler(cmp.Or(c.log, c.Output()), nil))
+	r, err := receive.New(c.outbox, receive.Config{Name: c.group.Name, Start: c.from, Plain: true, Logger: log})
 	c.must(err)
 	source := c.group.Source()
 	ctx, cancel := context.WithCancel(c.Context())

@@ -13,6 +13,14 @@ func (t *Tracker) log() *slog.Logger {
 	return slog.New(slog.DiscardHandler)
 }
 
+// LogExistingGroup logs that a new consumer starts where it has found its group. The command deletes that group.
+func (t *Tracker) LogExistingGroup(ctx context.Context, command string, args ...any) {
+	remedy := "to start over, stop the consumer, run `" + command + "`, and create the consumer's database anew; " +
+		"if another consumer uses the group, give this one another name instead"
+	t.log().With(args...).WarnContext(ctx, "this new consumer's group already exists: it starts where the group is, whatever its start setting, and gets no earlier message",
+		"remedy", remedy)
+}
+
 // LogRepair logs that the source reads again what its group has acknowledged. The arguments are as in package slog.
 func (t *Tracker) LogRepair(ctx context.Context, args ...any) {
 	t.log().WarnContext(ctx, "receiver reads again: its group is ahead of the database, as after a failover or a restore", args...)

@@ -31,7 +31,8 @@ URLs:
 
 ` + broker.SourceForms() + `
 Options for TLS and logins are those of --publish; see docs/publishers.md. The group,
-durable or queue is named after the consumer, and starts at the oldest message. Give
+durable or queue is named after the consumer. A new one starts at the oldest message.
+One that exists goes on where it is, even with a new database or --start. Give
 each consumer its own --prefix or --name, or they would split the messages. You
 create the queues of SQS and the subscriptions of Pub/Sub yourself.
 
