@@ -48,6 +48,7 @@ func Published(tb testing.TB, o *outbox.Outbox) []relay.Message {
 //
 // The message then holds its key, and the next Deliver tries it again. A message that failed in an earlier
 // call is an error only if it holds a key of these messages, or if there are none. A paused message waits, and is no error.
+// Deliver does wait for a rate limit.
 func Deliver(ctx context.Context, c *consumer.Consumer, messages ...outbox.Message) error {
 	batch := make([]relay.Message, len(messages))
 	for i, m := range messages {
