@@ -40,6 +40,12 @@ func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.En
 
 // SwapAll implements [dialect.Keeper].
 func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) (bool, error) {
+	n, err := exec(ctx, tx, s.sql.swapAll, boundArgs(ctx, swapArgs(swaps)...)...)
+	return n == int64(len(swaps)), deniedIsMissing(err)
+}
+
+// swapArgs returns the kind, and arrays of the names, old numbers, new numbers and values.
+func swapArgs(swaps []dialect.Swap) []any {
 	var names, values []string
 	var old, numbers []int64
 	for _, swap := range swaps {
@@ -48,8 +54,7 @@ func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) (
 		numbers = append(numbers, swap.Number)
 		values = append(values, swap.Value)
 	}
-	n, err := exec(ctx, tx, s.sql.swapAll, boundArgs(ctx, swaps[0].Kind, names, old, numbers, values)...)
-	return n == int64(len(swaps)), deniedIsMissing(err)
+	return []any{swaps[0].Kind, names, old, numbers, values}
 }
 
 // Shelves implements [dialect.Controller].

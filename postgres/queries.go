@@ -1367,7 +1367,7 @@ type statements struct {
 	pollStamped, cancel, expire, expireParked   string
 	shelves, unshelveSettings, unshelve         string
 	entries, addEntry, changeEntry, deleteEntry string
-	swapAll                                     string
+	swapAll, takeIn, takeInMoving               string
 	session, locate, checkedLanes               string
 	restoreLanes, renumber                      string
 	sequence, counter, rowSecurity, foreignKeys string
@@ -1407,7 +1407,7 @@ func render(t dialect.Tables, adapt *strings.Replacer) statements {
 		pollStamped: x(pollStampedSQL), cancel: x(cancelSQL), expire: x(expireSQL), expireParked: x(expireParkedSQL),
 		shelves: x(shelvesSQL), unshelveSettings: x(unshelveSettingsSQL), unshelve: x(unshelveSQL),
 		entries: x(entriesSQL), addEntry: x(addEntrySQL), changeEntry: x(changeEntrySQL), deleteEntry: x(deleteEntrySQL),
-		swapAll: x(withBound(swapAllSQL, 5)),
+		swapAll: x(withBound(swapAllSQL, 5)), takeIn: x(takeInSQL), takeInMoving: x(takeInMovingSQL),
 		session: x(sessionSQL), locate: x(locateSQL), checkedLanes: x(checkedLanesSQL),
 		restoreLanes: x(restoreLanesSQL), renumber: x(renumberSQL),
 		sequence: x(sequenceSQL), counter: x(counterSQL), rowSecurity: x(rowSecuritySQL), foreignKeys: x(foreignKeysSQL),

@@ -23,8 +23,7 @@ func (r *Receiver) record(ctx context.Context, tx *sql.Tx, messages []message) (
 	if err != nil {
 		return nil, err
 	}
-	handlers := frozen.ConsumerNames(r.outbox.Tables().Prefix, r.cfg.Name)[1:] // all but the receipts
-	if err := r.dropRecorded(ctx, tx, handlers, ids, isNew); err != nil {
+	if err := r.dropRecorded(ctx, tx, r.handlerNames(), ids, isNew); err != nil {
 		return nil, err
 	}
 	keep := make([]bool, len(messages))
@@ -38,6 +37,11 @@ func (r *Receiver) record(ctx context.Context, tx *sql.Tx, messages []message) (
 		}
 	}
 	return fresh, nil
+}
+
+// handlerNames returns the names under which a handler may have recorded a message.
+func (r *Receiver) handlerNames() []string {
+	return frozen.ConsumerNames(r.outbox.Tables().Prefix, r.cfg.Name)[1:] // all but the receipts
 }
 
 // dropRecorded clears isNew for the ids that are recorded under any of the names. It asks only about those that are still

@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/text"
@@ -41,7 +42,7 @@ func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error)
 		ID: noticeID, Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: frozen.LostType,
 		Payload: payload, Headers: map[string]string{frozen.ReasonHeader: reason}, Delay: frozen.LossDelay,
 	}
-	fresh, err := r.writeWithRetry(ctx, []message{{Message: notice}}, nil)
+	fresh, err := r.writeWithRetry(ctx, []message{{Message: notice}}, position.Write{})
 	if err != nil {
 		return uuid.Nil, r.wrap("record a loss", err)
 	}

@@ -155,12 +155,11 @@ func (c Config) withDefaults(prefix string) (Config, error) {
 
 // Receiver stores incoming messages in an outbox. It is safe for concurrent use.
 type Receiver struct {
-	cfg    Config
-	log    *slog.Logger
-	outbox *outbox.Outbox
-	engine *engine.Engine
-	// writer is the same outbox with the receiver's limits. It adds no headers and no revisions.
-	writer    *outbox.Outbox
+	cfg       Config
+	log       *slog.Logger
+	outbox    *outbox.Outbox
+	engine    *engine.Engine
+	encoder   encoder
 	positions *position.Durable
 	witness   witness
 	// batches and counts shrink if the server limits the time or size of a statement.
@@ -204,10 +203,7 @@ func New(o *outbox.Outbox, cfg Config) (*Receiver, error) {
 	if err != nil {
 		return nil, fmt.Errorf("new receiver: %w: %w", outbox.ErrInvalid, err)
 	}
-	writer, err := outbox.New(o.DB(), o.Dialect(), outbox.Config{
-		Schema: tables.Schema, Prefix: tables.Prefix, Lanes: tables.Lanes,
-		Limits: outbox.Limits{Payload: cfg.MaxPayload, Headers: maxHeaders},
-	})
+	encoder, err := newEncoder(o, cfg.MaxPayload)
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +211,7 @@ func New(o *outbox.Outbox, cfg Config) (*Receiver, error) {
 	e := engine.Of(o)
 	warnUnguarded(log, e)
 	return &Receiver{
-		cfg: cfg, log: log, outbox: o, engine: e, writer: writer, reportNow: make(chan struct{}, 1),
+		cfg: cfg, log: log, outbox: o, engine: e, encoder: encoder, reportNow: make(chan struct{}, 1),
 		witness:   witness{checking: make(chan struct{}, 1)},
 		positions: position.NewDurable(position.TableOf(e, o.DB()), cfg.Owner, log),
 		state:     outbox.ReceiverState{Owner: cfg.Owner, Consumer: cfg.Name, Waiting: -1},

@@ -2,6 +2,7 @@ package receive
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"time"
@@ -84,7 +85,7 @@ func (r *Receiver) store(ctx context.Context, b batch) error {
 // storePart stores messages in one transaction, and returns those that were new. The passage may be nil.
 func (r *Receiver) storePart(ctx context.Context, part []message, passage *position.Passage, last bool) (fresh []outbox.Message, err error) {
 	if passage == nil {
-		return r.writeWithRetry(ctx, part, nil)
+		return r.writeWithRetry(ctx, part, position.Write{})
 	}
 	err = passage.Step(ctx, last, func(move position.Write) (err error) {
 		fresh, err = r.writeWithRetry(ctx, part, move)
@@ -153,7 +154,7 @@ func (r *Receiver) isConflict(ctx context.Context, err error) bool {
 	return r.outbox.Dialect().Classify(err) == dialect.Conflict && !batchsize.OverLimit(ctx, r.engine, err)
 }
 
-// write runs the transaction once, and returns the messages that were new. Move may be nil.
+// write runs the transaction once, and returns the messages that were new.
 func (r *Receiver) write(ctx context.Context, messages []message, move position.Write) (fresh []outbox.Message, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -161,16 +162,23 @@ func (r *Receiver) write(ctx context.Context, messages []message, move position.
 	if err != nil {
 		return nil, err
 	}
+	fresh, err = r.writeAtOnce(ctx, messages, move)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return r.writeInSteps(ctx, messages, move)
+	}
+	return fresh, err
+}
+
+// writeInSteps runs the transaction with the operations that every engine has.
+func (r *Receiver) writeInSteps(ctx context.Context, messages []message, move position.Write) (fresh []outbox.Message, err error) {
 	ctx = sqltx.Own(ctx)
 	tx, end, err := dialect.Begin(ctx, r.outbox.Dialect(), r.outbox.DB(), nil)
 	if err != nil {
 		return nil, err
 	}
 	defer end.Rollback() //nolint:errcheck // it does nothing after a commit, and an earlier error matters more
-	if move != nil {
-		if err := move(ctx, tx); err != nil {
-			return nil, err
-		}
+	if err := move.In(ctx, tx); err != nil {
+		return nil, err
 	}
 	if len(messages) == 0 {
 		return nil, end.Commit()
@@ -181,10 +189,19 @@ func (r *Receiver) write(ctx context.Context, messages []message, move position.
 	if err != nil {
 		return nil, err
 	}
-	if _, err := r.writer.Enqueue(ctx, tx, fresh...); err != nil {
+	if err := r.insert(ctx, tx, fresh); err != nil {
 		return nil, err
 	}
 	return fresh, end.Commit()
+}
+
+// insert adds messages to the outbox.
+func (r *Receiver) insert(ctx context.Context, tx *sql.Tx, messages []outbox.Message) error {
+	rows, err := r.encoder.rows(ctx, messages)
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	return r.engine.Store.Insert(ctx, tx, rows)
 }
 
 func (r *Receiver) wrap(op string, err error) error {

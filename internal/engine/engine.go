@@ -50,6 +50,7 @@ type Engine struct {
 	Rounder           dialect.Rounder
 	Sweeper           dialect.Sweeper
 	Waker             dialect.Waker
+	Intake            optional.Intake
 	RoutineHost       optional.RoutineHost
 	Searcher          optional.Searcher
 	Staller           optional.Staller
@@ -106,7 +107,8 @@ func New(d dialect.Dialect, s dialect.Store) *Engine {
 	e.Tracker, _ = dialect.As[optional.Tracker](s)
 	e.VerifyingRecorder, _ = dialect.As[optional.VerifyingRecorder](s)
 
-	// These would bypass a wrapper's own Ready, Settle or Record.
+	// These would bypass a wrapper's own Ready, Settle, Insert or Record.
+	e.Intake, _ = s.(optional.Intake)
 	e.Rounder, _ = s.(dialect.Rounder)
 	_, e.batches = s.(optional.Builtin)
 	return e

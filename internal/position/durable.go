@@ -147,7 +147,7 @@ func (d *Durable) Move(ctx context.Context, moves ...Move) error {
 		return nil
 	}
 	return d.Passage(ctx, changes).Step(ctx, true, func(write Write) error {
-		return sqltx.Run(ctx, d.table.engine.Dialect, d.table.db, nil, write)
+		return sqltx.Run(ctx, d.table.engine.Dialect, d.table.db, nil, write.In)
 	})
 }
 

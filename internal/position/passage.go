@@ -27,8 +27,12 @@ type Passage struct {
 	loaded   bool
 }
 
-// A Write changes positions in a transaction. After an error, the caller must roll back.
-type Write func(context.Context, *sql.Tx) error
+// A Write changes positions. The zero Write changes none.
+type Write struct {
+	// Swaps are sorted by name.
+	Swaps  []dialect.Swap
+	keeper dialect.Keeper
+}
 
 // Passage returns a passage for moves of existing positions. The keeper must not be in memory.
 // All calls with one context from [WithPending] get the same passage.
@@ -49,7 +53,7 @@ func (d *Durable) newPassage(moves []Move) *Passage {
 	return p
 }
 
-// Step calls commit, which must call write in one transaction of the batch. The last step moves the positions.
+// Step calls commit, which must make the write in one transaction of the batch. The last step moves the positions.
 // Step waits for a concurrent step until ctx ends.
 func (p *Passage) Step(ctx context.Context, last bool, commit func(write Write) error) error {
 	select {
@@ -102,7 +106,7 @@ func (p *Passage) step(last bool, commit func(Write) error) error {
 		swaps[i] = dialect.Swap{Entry: next[i].entry(), Old: p.rows[i].number}
 	}
 	slices.SortFunc(swaps, func(a, b dialect.Swap) int { return strings.Compare(a.Name, b.Name) })
-	err := commit(func(ctx context.Context, tx *sql.Tx) error { return p.keeper.table.swapAll(ctx, tx, swaps) })
+	err := commit(Write{swaps, p.keeper.table.engine.Keeper})
 	if err != nil {
 		return err
 	}
@@ -111,9 +115,10 @@ func (p *Passage) step(last bool, commit func(Write) error) error {
 	return nil
 }
 
-func (t *Table) swapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) error {
-	for some := range slices.Chunk(swaps, dialect.MaxList) {
-		ok, err := t.engine.Keeper.SwapAll(ctx, tx, some)
+// In makes the write in tx. After an error, the caller must roll back.
+func (w Write) In(ctx context.Context, tx *sql.Tx) error {
+	for some := range slices.Chunk(w.Swaps, dialect.MaxList) {
+		ok, err := w.keeper.SwapAll(ctx, tx, some)
 		if err != nil {
 			return err
 		}

@@ -109,8 +109,9 @@ func TestPositionsUnderOldSnapshot(t *testing.T) {
 		for _, mode := range []string{"force_custom_plan", "force_generic_plan"} {
 			db := f.Single("plan_cache_mode", mode)
 			for name, args := range map[string]string{
-				"pollStamped": `'me', 8, '{0, 0, 0, 0}', 1`,
-				"swapAll":     `'position', '{1}', '{1}', '{1}', '{y}', '{}', '0'`,
+				"pollStamped":  `'me', 8, '{0, 0, 0, 0}', 1`,
+				"swapAll":      `'position', '{1}', '{1}', '{1}', '{y}', '{}', '0'`,
+				"takeInMoving": strings.Repeat(`'{}', `, 11) + `'receipts', '{me}', 'position', '{1}', '{1}', '{1}', '{y}'`,
 			} {
 				_, err := db.ExecContext(t.Context(), `PREPARE `+name+` AS `+f.statement(name))
 				f.OK(err)

@@ -1394,6 +1394,60 @@ SELECT 1 FROM swapped
 WHERE (SELECT count(set_config(s.name, $7::text, true)) FROM unnest($6::text::text[]) AS s (name)
     WHERE current_setting(s.name) = '0' OR current_setting(s.name)::interval > $7::text::interval) IS NOT NULL
 
+-- takeIn --
+WITH gate AS (SELECT true AS open), receipt AS (
+    INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id)
+    SELECT $12::text, n.id FROM (SELECT unnest((SELECT $2::text[] FROM gate WHERE open)) AS id) AS n ORDER BY n.id COLLATE "C"
+    ON CONFLICT (consumer, message_id) DO NOTHING
+    RETURNING message_id AS id
+), fresh AS MATERIALIZED (
+    SELECT ARRAY(SELECT n.id FROM receipt AS n WHERE (
+        SELECT true FROM (SELECT unnest((SELECT $13::text[])) AS name) AS h,
+            LATERAL (SELECT FROM "Odd ""x"""."order_inbox", generate_subscripts('{1}'::int[], 1) WHERE consumer = h.name
+        AND message_id BETWEEN n.id AND n.id ORDER BY message_id LIMIT 1) AS handled
+        LIMIT 1) IS NULL) AS ids
+), stored AS (
+    INSERT INTO "Odd ""x"""."order" (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
+    SELECT lane, id::uuid, topic, key, key_hash, type, content_type, payload, headers, revision, replay
+    FROM (SELECT unnest($1::int[]), unnest((SELECT $2::text[])), unnest($3::text[]), unnest($4::text[]), unnest($5::bigint[]), unnest($6::text[]),
+        unnest($7::text[]), unnest($8::bytea[]), unnest($9::text[]), unnest($10::bigint[]), unnest($11::int[])) AS m (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
+    WHERE m.id = ANY ((SELECT ids FROM fresh)::text[])
+)
+SELECT array_to_string(ids, ' ') FROM fresh, gate WHERE open
+
+-- takeInMoving --
+WITH locked AS MATERIALIZED (
+    SELECT ARRAY(
+        SELECT e.ctid FROM (SELECT unnest((SELECT $15::text[])) AS name, unnest((SELECT $16::bigint[])) AS number) AS n,
+            LATERAL (SELECT ctid, number FROM "Odd ""x"""."order_control", generate_subscripts('{1}'::int[], 1)
+            WHERE kind = $14::text AND name BETWEEN n.name AND n.name ORDER BY name DESC LIMIT 1 FOR UPDATE) AS e
+        WHERE e.number = n.number AND e.ctid = (SELECT ctid FROM "Odd ""x"""."order_control", generate_subscripts('{1}'::int[], 1)
+            WHERE kind = $14::text AND name BETWEEN n.name AND n.name ORDER BY name DESC LIMIT 1)) AS places
+), swapped AS (
+    UPDATE "Odd ""x"""."order_control"
+    SET number = ($17::bigint[])[array_position($15::text[], name)], value = ($18::text[])[array_position($15::text[], name)]
+    WHERE ctid = ANY ((SELECT places FROM locked WHERE cardinality(places) = cardinality($15::text[]))::tid[])
+    RETURNING 1
+), gate AS (SELECT count(*) > 0 AS open FROM swapped), receipt AS (
+    INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id)
+    SELECT $12::text, n.id FROM (SELECT unnest((SELECT $2::text[] FROM gate WHERE open)) AS id) AS n ORDER BY n.id COLLATE "C"
+    ON CONFLICT (consumer, message_id) DO NOTHING
+    RETURNING message_id AS id
+), fresh AS MATERIALIZED (
+    SELECT ARRAY(SELECT n.id FROM receipt AS n WHERE (
+        SELECT true FROM (SELECT unnest((SELECT $13::text[])) AS name) AS h,
+            LATERAL (SELECT FROM "Odd ""x"""."order_inbox", generate_subscripts('{1}'::int[], 1) WHERE consumer = h.name
+        AND message_id BETWEEN n.id AND n.id ORDER BY message_id LIMIT 1) AS handled
+        LIMIT 1) IS NULL) AS ids
+), stored AS (
+    INSERT INTO "Odd ""x"""."order" (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
+    SELECT lane, id::uuid, topic, key, key_hash, type, content_type, payload, headers, revision, replay
+    FROM (SELECT unnest($1::int[]), unnest((SELECT $2::text[])), unnest($3::text[]), unnest($4::text[]), unnest($5::bigint[]), unnest($6::text[]),
+        unnest($7::text[]), unnest($8::bytea[]), unnest($9::text[]), unnest($10::bigint[]), unnest($11::int[])) AS m (lane, id, topic, key, key_hash, type, content_type, payload, headers, revision, replay)
+    WHERE m.id = ANY ((SELECT ids FROM fresh)::text[])
+)
+SELECT array_to_string(ids, ' ') FROM fresh, gate WHERE open
+
 -- session --
 SELECT current_setting('server_version_num')::int, current_setting('server_version'),
     current_setting('server_encoding'), current_user::text, current_database()::text,

@@ -179,6 +179,14 @@ func lookups(f *storetest.Fixture, id string) []operation {
 	return []operation{
 		{"Recorded", 10, func() error { return second(s.Recorded(ctx, db, "me", id)) }},
 		{"RecordedAll", 10, inTx(func(tx *sql.Tx) error { return second(s.(optional.Builtin).RecordedAll(ctx, tx, "me", ids)) })},
+		{"TakeIn", 40, func() error {
+			in := optional.Incoming{Messages: []dialect.Message{storetest.Message("t", "")}, Receipts: "receipts", Handlers: []string{"me"}}
+			err := third(s.(optional.Intake).TakeIn(ctx, db, in))
+			if errors.Is(err, errors.ErrUnsupported) {
+				return nil
+			}
+			return err
+		}},
 		{"Verify", 10, inTx(func(tx *sql.Tx) error {
 			err := s.(dialect.Verifier).Verify(ctx, tx, dialect.Witness{Consumer: "me", IDs: ids})
 			if errors.Is(err, dialect.ErrStale) {
