@@ -8,9 +8,11 @@ import (
 	"time"
 
 	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
+	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 
 func postgresDSN(t *testing.T) string {
@@ -82,6 +84,29 @@ func TestConsumers(t *testing.T) {
 				}
 			})
 		}
+	})
+}
+
+func TestTallyCountsEveryStatement(t *testing.T) {
+	d := testDatabase(t, postgresDSN(t))
+	count, err := tallyPostgres(t.Context(), d)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn, err := pgx.Connect(t.Context(), d.dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close(t.Context())
+	if _, err := conn.Exec(t.Context(), `BEGIN; SELECT '{"k":1}'; COMMIT; SELECT 1/0`); err == nil {
+		t.Fatal("the division by zero succeeded")
+	}
+	if err := conn.Ping(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	await.True(t, "five statements and one read", func() bool {
+		got, err := count(t.Context())
+		return err == nil && got == work{statements: 5, reads: 1}
 	})
 }
 
