@@ -108,9 +108,11 @@ func New(d dialect.Dialect, s dialect.Store) *Engine {
 	e.VerifyingRecorder, _ = dialect.As[optional.VerifyingRecorder](s)
 
 	// These would bypass a wrapper's own Ready, Settle, Insert or Record.
-	e.Intake, _ = s.(optional.Intake)
 	e.Rounder, _ = s.(dialect.Rounder)
 	_, e.batches = s.(optional.Builtin)
+	if _, begins := d.(dialect.Beginner); !begins { // it would bypass a dialect's own Begin too
+		e.Intake, _ = s.(optional.Intake)
+	}
 	return e
 }
 

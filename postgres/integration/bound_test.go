@@ -143,16 +143,6 @@ func (d beforeCommit) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOpti
 	return tx, observedTx{tx, d.call}, err
 }
 
-// Bind wraps the store, so that a receiver needs a transaction, as it does on Citus.
-func (d beforeCommit) Bind(t dialect.Tables) (dialect.Store, error) {
-	s, err := d.Dialect.Bind(t)
-	return inSteps{s}, err
-}
-
-type inSteps struct{ dialect.Store }
-
-func (s inSteps) Unwrap() dialect.Store { return s.Store }
-
 type observedTx struct {
 	*sql.Tx
 	call func(*sql.Tx)

@@ -1,18 +1,25 @@
 package integration_test
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // arriving returns a message whose topic and id come from a letter. Later letters have lower ids.
@@ -72,6 +79,36 @@ func TestTakeInStoresNewMessagesInOrder(t *testing.T) {
 		f.Is("batch", f.takeIn(incoming("abcdfe")), "[true false false false true true] true <nil>")
 		f.Is("repeated batch", f.takeIn(incoming("ae")), "[false false] true <nil>")
 		f.Is("ready", f.ReadyTopics(), "[a f e]")
+	})
+}
+
+func TestReceiverStoresInOneStatement(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		type counted struct{} // the receiver also works in the background
+		var statements atomic.Int64
+		db := sqlhook.Open(f.DB, sqlhook.Hooks{Before: func(s sqlhook.Statement) error {
+			if s.Ctx != nil && s.Ctx.Value(counted{}) != nil {
+				statements.Add(1)
+			}
+			return nil
+		}})
+		defer db.Close()
+		box, err := outbox.New(db, engine.Dialect, outbox.Config{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix, Lanes: lanes})
+		f.OK(err)
+		r, err := receive.New(box, receive.Config{Logger: slog.New(slog.DiscardHandler)})
+		f.OK(err)
+		store := func(ctx context.Context, letters string) {
+			var batch []relay.Message
+			for _, m := range incoming(letters).Messages {
+				batch = append(batch, relay.Message{Message: outbox.Message{ID: m.ID, Topic: m.Topic, Key: "key", Type: m.Type}})
+			}
+			f.OK(errors.Join(r.Publish(ctx, batch)...))
+		}
+		store(t.Context(), "a")
+		store(context.WithValue(t.Context(), counted{}, true), "abcb")
+		f.Is("statements", statements.Load(), 1)
+		f.Is("ready", f.ReadyTopics(), "[a b c]")
+		f.OK(r.Close())
 	})
 }
 

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"time"
 
@@ -149,6 +150,7 @@ func (f *Fixture) Everything() {
 
 	f.checkInbox()
 	f.checkControls()
+	f.checkIntake(messages)
 	f.checkUndo()
 	f.checkEdit(f)
 	f.checkKeyOrder(f)
@@ -201,6 +203,34 @@ func (f *Fixture) checkInbox() {
 	f.OK(err)
 	f.Is("purged", n, 2)
 	f.Is("left in the inbox", f.Count(`SELECT COUNT(*) FROM {inbox}`), 0)
+}
+
+// checkIntake stores messages of lane 1 as a receiver does, first with a position and then without.
+func (f *Fixture) checkIntake(messages []dialect.Message) {
+	intake := f.Resolved().Intake
+	if intake == nil {
+		return
+	}
+	f.Clear()
+	defer f.Exec(`DELETE FROM {inbox}`)
+	defer f.onlyEntries()
+	defer f.Clear()
+	f.onlyEntries("p")
+	in := optional.Incoming{Swaps: swaps(5, 6, "p"), Messages: messages[:1], Receipts: "receipts", Handlers: []string{"me"}}
+	fresh, ok, err := intake.TakeIn(f.Context(), f.DB, in)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return
+	}
+	f.Is("the first batch", fmt.Sprint(fresh, ok, err), "[true] true <nil>")
+	f.Is("positions", f.entries("k"), []dialect.Entry{in.Swaps[0].Entry})
+	in.Swaps, in.Messages = nil, messages
+	_, _, err = intake.TakeIn(f.Context(), f.DB, in)
+	f.OK(err)
+	rows := f.Ready(1, 0, dialect.Limit{Rows: 100})
+	f.Is("number of rows", len(rows), len(messages))
+	for i, r := range rows {
+		f.Is(r.Topic+" is unchanged", Same(r.Message, messages[i]), true)
+	}
 }
 
 func (f *Fixture) checkRevisions() {
