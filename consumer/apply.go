@@ -61,7 +61,7 @@ func (c *Consumer) Classify(_, messageType string) relay.Class {
 	h := c.handlerOf(messageType)
 	class := relay.Class{Name: messageType, CountsTimeouts: true, Rules: &h.rules}
 	ownLimits := h.rules.Calls != 0 || h.rules.Batch > 0
-	if h.run != nil && h.rules.Only && !ownLimits {
+	if h.run != nil && len(c.handlers) == 1 && !ownLimits {
 		class.Name = ""
 	}
 	return class

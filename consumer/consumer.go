@@ -204,7 +204,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	}
 	log := cmp.Or(cfg.Logger, slog.Default()).With("consumer", cfg.Name)
 	c := &Consumer{cfg: cfg.withDefaults(o, log), outbox: o, engine: e, handlers: map[string]*handler{}, ignored: map[string]bool{}, notes: notes{log: log}}
-	c.identity = &handling.Consumer{Name: cfg.Name}
+	c.identity = &handling.Consumer{Name: cfg.Name, Receives: cfg.Source != nil}
 	var err error
 	c.inbox, err = inbox.New(o.Dialect(), inbox.Config{Schema: o.Tables().Schema, Prefix: o.Tables().Prefix, TxOptions: cfg.TxOptions})
 	if err != nil {

@@ -138,7 +138,6 @@ func (c *Consumer) rulesOf(h *handler, s Settings) handling.Rules {
 		Inbox: &c.records, Consumer: c.identity, Registered: h.run != nil,
 		Enter: func(ctx context.Context) (func(), error) { return c.budget.enter(ctx, h, c.notes.log) },
 	}
-	r.Only = len(c.handlers) == 1
 	switch {
 	case h.batches:
 		r.Batch = cmp.Or(s.BatchSize, defaultBatchSize)

@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"database/sql"
-	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -47,15 +46,16 @@ CROSS JOIN LATERAL (
 
 //nolint:unqueryvet // columns that pass through the inner query
 var readLaneSQL = `
--- Like readRound for one lane, with the arguments of readySmall. A woken relay runs it for almost every
+-- Like readRound for one lane, with the arguments of readySmall and the rows to skip. A woken relay runs it for almost every
 -- message, and its cost is mostly that of starting the plan's nodes. So it has as few as possible.
 ` + selectRoundSQL + `
 FROM (
     SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small
     FROM {ready} AS m, ` + thousandSQL + `
     WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, ` + serverNowSQL("$5") + `) THEN $2::bigint ELSE 0 END
-    -- roundRows + fewSkipped.
-    ORDER BY m.seq LIMIT 258
+      AND (m.id = ANY (($7::uuid[])[width_bucket(m.seq - 1, $6::bigint[]) + 1 : width_bucket(m.seq, $6::bigint[])])) IS NOT TRUE
+    -- roundRows.
+    ORDER BY m.seq LIMIT 250
 ) AS b
 LIMIT CASE WHEN ` + primarySQL + ` THEN $3::bigint END`
 
@@ -99,7 +99,7 @@ const settleRoundArchiveSQL = settleRoundWith + `
 // share of the bytes.
 func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (rows []dialect.Row, more []int, err error) {
 	read, limit := s.readLanes, min(r.Rows, roundRows)
-	if len(r.Lanes) == 1 && len(r.Skip) <= fewSkipped {
+	if len(r.Lanes) == 1 {
 		read = s.readLane
 	}
 	found, err := s.inCommitOrder(ctx, db, r.Lanes, func(q *statements) ([]dialect.Row, error) { return read(ctx, db, q, r, limit) })
@@ -134,18 +134,15 @@ func laneArray(lanes []int) []int32 {
 	return list
 }
 
-// fewSkipped is the most skipped rows that are cheaper to read and discard than to exclude in SQL.
-const fewSkipped = 8
-
 // readLane reads a single lane, as after a wake-up. Its statement starts faster than that of readLanes.
 func (s *store) readLane(ctx context.Context, db dialect.DB, q *statements, r dialect.Round, limit int) ([]dialect.Row, error) {
-	lane, floor, most := r.Lanes[0], int64(0), limit+len(r.Skip)
+	lane, floor := r.Lanes[0], int64(0)
 	if lane < len(r.Floors.Lanes) {
 		floor = r.Floors.Lanes[lane]
 	}
-	rows, err := messages(ctx, s.on(db), batchOf{lane, dialect.Limit{Rows: most}, readyColumns, decodeReady}, q.readLane,
-		lane, floor, most, r.Bytes/int64(limit), r.Floors.Server)
-	return slices.DeleteFunc(rows, func(row dialect.Row) bool { return slices.Contains(r.Skip, row.Ref()) }), err
+	skipped := refs(sqlstore.ByPlace(r.Skip))
+	return messages(ctx, s.on(db), batchOf{lane, dialect.Limit{Rows: limit}, readyColumns, decodeReady}, q.readLane,
+		lane, floor, limit, r.Bytes/int64(limit), r.Floors.Server, skipped[0], skipped[1])
 }
 
 // leading counts the rows before the first that does not match.

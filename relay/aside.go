@@ -12,11 +12,8 @@ import (
 
 // This file moves messages out of the way of others.
 
-// How long a message may fill a window that others need: if its flow is stuck, and if its class only has too few calls.
-const (
-	inWayAfter  = 100 * time.Millisecond
-	cappedAfter = time.Second
-)
+// inWayAfter is how long a message may fill a window that others need. A class that is quicker gains nothing by being parked.
+const inWayAfter = 100 * time.Millisecond
 
 // errSetAside is the reason of a message that is parked without a try.
 var errSetAside = errors.New(frozen.SetAsidePrefix)
@@ -54,7 +51,7 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 		case it.Parked() && d.breakerWait(it) > 0:
 			d.skipRetry(h, q)
 		case it.Parked():
-			if q.Flow.Stuck(d.now) { // let reads reach the retries of other classes
+			if h.lane.crowdedBy(q.Flow, d.now) { // let reads reach the retries of other classes
 				h.lane.hide(q.TopicType, q.Flow, d.now.Add(2*d.cfg.hiddenRecheck()))
 			}
 			return
@@ -72,16 +69,13 @@ func (d *driver) inWay(h *hold, it *window.Item) bool {
 		return false
 	}
 	f := it.Flow
-	if h.oneHandler && !f.Hung() { // nothing would gain, and a parked backlog escapes the receiver's limit
-		return false
-	}
-	if f.Class.Capped() && d.relay.classes.Several() && d.reachedOrSetTimer(it.Read.Add(cappedAfter)) {
+	if f.Class.IsHandler() && it.Row.Seq < h.lane.scout.found && h.lane.crowdedBy(f, d.now) {
 		return true
 	}
-	// A backlog that is only slow stays in place if there is no other class. It also does
-	// if calls mix classes, so that none is known to be the slow one.
-	toBlame := f.Failed() || f.Class.Shared() && !d.relay.ordered
-	return toBlame && f.Stuck(d.now) && d.reachedOrSetTimer(it.Read.Add(inWayAfter))
+	// A topic that is only slow stays in place if there is no other. It also does if
+	// calls mix topics, so that none is known to be the slow one.
+	slowTopic := !f.Class.IsHandler() && f.Class.Shared() && !d.relay.ordered
+	return (f.Failed() || slowTopic) && f.Stuck(d.now) && d.reachedOrSetTimer(it.Read.Add(inWayAfter))
 }
 
 // skipRetry leaves a retry in its table while its breaker is open, and makes the lane's reads skip its class until the next probe. If
@@ -108,6 +102,8 @@ func (d *driver) setAsideError(c *class.Class) error {
 	switch {
 	case c.Asked(d.now) > 0 && !IsUnavailable(c.Cause):
 		return fmt.Errorf("%w: its destination asked for a pause", errSetAside)
+	case c.IsHandler() && !c.Failing(d.now):
+		return fmt.Errorf("%w: its handler has a backlog, and other types pass it", errSetAside)
 	case !c.BreakerOpen(d.now) || !IsUnavailable(c.Cause):
 		return fmt.Errorf("%w: its publishes are slow or fail", errSetAside)
 	case IsBackpressure(c.Cause):

@@ -51,6 +51,7 @@ func overKeys(n, keys int) []outbox.Message {
 	return messages
 }
 
+// Scouts read one type's backlog too, in case another type is behind it.
 func TestHandlersBacklogIsReadOnce(t *testing.T) {
 	long.NightlyUnderRace(t, "simulates a long load")
 	const n = 16000
@@ -65,8 +66,9 @@ func TestHandlersBacklogIsReadOnce(t *testing.T) {
 				time.Sleep(5 * time.Millisecond)
 				return do()
 			}
-			drain(t, o, &steadyHandler{rules: handling.Rules{Only: true, Batch: batch}, took: took}, sixteen)
-			if m.RowsRead > n+n/4 || queries.Load() > n/50 {
+			drain(t, o, &steadyHandler{rules: handling.Rules{Batch: batch}, took: took}, sixteen)
+			const scouted = n
+			if m.RowsRead > n+n/4+scouted || queries.Load() > n/50 {
 				t.Errorf("batches of %d: %d messages took %d rows, and %d reads and settles", batch, n, m.RowsRead, queries.Load())
 			}
 		})
@@ -74,7 +76,7 @@ func TestHandlersBacklogIsReadOnce(t *testing.T) {
 }
 
 func TestOnlyHandlersBacklogStaysReady(t *testing.T) {
-	for _, rules := range []handling.Rules{{Only: true, Batch: 10}, {Only: true, Calls: 1}} {
+	for _, rules := range []handling.Rules{{Batch: 10}, {Calls: 1}} {
 		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.enqueue(t, o, overKeys(3000, 3000)...)
 			h := &steadyHandler{rules: rules, took: 2 * time.Second}
@@ -102,7 +104,7 @@ func TestFailingBatchesFallBackAndRecover(t *testing.T) {
 			const n = 12000
 			m.enqueue(t, o, overKeys(n, n)...)
 			cured := time.Now().Add(time.Minute)
-			h := &steadyHandler{rules: handling.Rules{Only: true, Batch: 10, Calls: 4, Timeout: 1500 * time.Millisecond}, took: 100 * time.Millisecond}
+			h := &steadyHandler{rules: handling.Rules{Batch: 10, Calls: 4, Timeout: 1500 * time.Millisecond}, took: 100 * time.Millisecond}
 			h.fault = func(ctx context.Context) error {
 				if time.Now().Before(cured) {
 					return fault(ctx)
@@ -132,7 +134,7 @@ func TestRoutedHandlersBacklogDelaysNoBroker(t *testing.T) {
 			return nil
 		})
 		routed, err := router.New(
-			router.Route{Pattern: "orders", Publisher: &steadyHandler{rules: handling.Rules{Only: true}, took: 2 * time.Second}},
+			router.Route{Pattern: "orders", Publisher: &steadyHandler{rules: handling.Rules{}, took: 2 * time.Second}},
 			router.Route{Pattern: "invoices", Publisher: b},
 		)
 		if err != nil {

@@ -1,35 +1,25 @@
 package relay
 
-import "slices"
+import "github.com/outbox-suite/outbox/relay/internal/window"
 
-// This file saves reads and settles while a consumer's only handler has enough to do. It shares the database with
-// the relay, so each statement slows it. A late settle repeats no effect, since the inbox has the handled messages.
-// With several handlers, a lane must keep reading, so that a busy type delays no other.
+// This file saves reads and settles while a consumer's handlers have enough to do. They share the database with
+// the relay, so each statement slows them. A late settle repeats no effect, since the inbox has the handled messages.
 
-// fewRows is the most messages that a read may skip at little cost.
-const fewRows = 16
-
-// worksThrough reports whether a lane's handler should finish its window before the lane settles and reads again.
+// worksThrough reports whether a lane's handlers should finish its window before the lane settles and reads again.
 func (t *turns) worksThrough(h *hold) bool {
-	if !h.oneHandler || h.window.Waiting == 0 {
+	if !t.onlyHandles || !h.reader.ready.hasBacklog() || !t.classes.Busy() {
 		return false
 	}
 	if h.closed() || t.ending || t.hasSlowCall(h) {
 		return false
 	}
-	busy := t.classes.Busy()
-	switch {
-	case busy && h.reader.ready.hasBacklog(): // more messages would only wait for a call
-		return !t.reachedOrSetTimer(h.reader.lastRows.Add(t.cfg.Turn))
-	case h.window.Waiting <= fewRows:
-		return false
-	case busy, h.hasBatchCall():
-		return !t.reachedOrSetTimer(h.reader.lastRows.Add(maxShortWait))
-	default:
-		return false
+	waiting := false
+	for _, q := range h.window.Queues() {
+		if q.Holds(window.Retry) { // no scout looks for what waits behind retries
+			return false
+		}
+		waiting = waiting || q.Holds(window.Ready)
 	}
-}
-
-func (h *hold) hasBatchCall() bool {
-	return slices.ContainsFunc(h.calls, func(c *call) bool { return len(c.items) > 1 })
+	passing := h.lane.scout.found > h.lane.newest
+	return waiting && !passing && !t.reachedOrSetTimer(h.reader.lastRows.Add(t.cfg.Turn))
 }

@@ -16,6 +16,14 @@ type call struct {
 	keys  int
 }
 
+// beganFor returns when the call began to cost a message time. A wait for its handler's own Concurrency counts.
+func (c *call) beganFor(it *window.Item) time.Time {
+	if it.Flow.Class.Capped() {
+		return it.Read
+	}
+	return c.Began
+}
+
 // startCall starts a call of the publisher in the background.
 func (d *driver) startCall(h *hold, q *window.Queue, items []*window.Item) *call {
 	r := d.relay

@@ -73,7 +73,8 @@ package relay
 // A consumer's handlers:
 //
 //	handler.go, batch.go              their calls, and forming and splitting batches
-//	busy.go                           fewer reads while the only handler is busy
+//	busy.go                           fewer reads while they are busy
+//	scout.go                          looking for other types behind a backlog
 //	admit.go, takeover.go             which relays may serve a consumer's outbox
 //
 // Beside the driver:

@@ -26,7 +26,7 @@ type driver struct {
 	holds       []*hold   // the lanes held, in the order in which they get publish calls
 	outOfBudget bool      // a read waits for room in Relay.budget
 	roundAt     time.Time // the earliest time for the next round's read
-	settleAt    time.Time // the earliest time for the next round's settle
+	settled     time.Time // when the last round's settle began
 	refusal     error     // why the relay may not serve the outbox
 
 	polls   poller
@@ -41,7 +41,7 @@ func newDriver(r *Relay, l *loop) *driver {
 		loop:    l,
 		relay:   r,
 		polls:   poller{loop: l, dice: r.dice},
-		turns:   turns{loop: l, classes: r.classes, peers: &r.peers},
+		turns:   turns{loop: l, classes: r.classes, peers: &r.peers, onlyHandles: r.onlyHandles},
 		crashes: crashes{loop: l, classes: r.classes, dice: r.dice, markAhead: r.batch.Rows / marksPerBatch, store: r.storeMarks},
 		batches: batcher{loop: l, clock: &r.clock},
 		pacer:   pacer{loop: l, gates: r.gates, clock: &r.clock, dice: r.dice, book: r.book},
@@ -99,6 +99,7 @@ func (d *driver) step() {
 	d.send()
 	d.pacer.bookTokens()
 	d.read()
+	d.scoutLanes()
 	d.settle()
 	d.readPeers()
 	d.handOver()
@@ -120,6 +121,9 @@ func (d *driver) checkFailover() {
 	suspected := d.relay.failover.Swap(false)
 	if suspected {
 		d.relay.floors.Reset()
+		for i := range d.relay.lanes {
+			d.relay.lanes[i].newest = 0
+		}
 		d.polls.last = time.Time{} // force a poll, which checks the epochs
 	}
 }

@@ -98,7 +98,7 @@ func (d *driver) delayNextDue(f *fetch, found int) {
 	}
 }
 
-// hiding hides the retries of a class until a time, as long as its breaker is open or they are stuck.
+// hiding hides the retries of a class until a time, as long as its breaker is open or they crowd the lane.
 type hiding struct {
 	flow  *class.Flow
 	until time.Time
@@ -121,7 +121,7 @@ func (h *hold) unhide(what dialect.TopicType) {
 func (d *driver) skipHidden(f *fetch, limit *dialect.Limit) {
 	hidden := f.hold.lane.hidden
 	maps.DeleteFunc(hidden, func(_ dialect.TopicType, h hiding) bool {
-		return !d.now.Before(h.until) || !h.flow.Class.BreakerOpen(d.now) && !h.flow.Stuck(d.now)
+		return !d.now.Before(h.until) || !h.flow.Class.BreakerOpen(d.now) && !f.hold.lane.crowdedBy(h.flow, d.now)
 	})
 	f.hidden = maps.Clone(hidden)
 	byName := func(a, b dialect.TopicType) int {

@@ -193,6 +193,9 @@ func (d *driver) finishRead(f *fetch, err error) int {
 	if !slices.ContainsFunc(items, func(it window.Item) bool { return !it.Row.Blocked }) {
 		h.reader.allBlocked(d.now)
 	}
+	if !h.reader.woken {
+		d.polls.unannounced = d.now
+	}
 	h.window.Add(items)
 	h.reader.gotRows(d.now)
 	h.lane.failures = 0
@@ -231,7 +234,7 @@ func (d *driver) prepare(f *fetch, it *window.Item) {
 	_, it.Unwanted = f.hidden[it.TopicType()]
 	d.crashes.watch(h, it)
 	d.beginTrail(h, c)
-	h.oneHandler = d.relay.onlyHandles && c.IsHandler() && c.Rules.Only
+	h.lane.addToMix(it)
 	if !c.IsHandler() && h.lane.pins.published(&it.Row) { // for a handler, only the inbox can tell
 		it.Outcome = window.Accepted
 	}

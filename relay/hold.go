@@ -23,10 +23,9 @@ type hold struct {
 	missed    bool      // work remained or arrived after the hold was closed
 	active    time.Time // when it last had something to do
 
-	window     window.Window
-	calls      []*call
-	oneHandler bool         // the relay serves only a consumer with one handler, so no message gains by passing another
-	trail      *trail.Trail // nil until a message for a handler is read
+	window window.Window
+	calls  []*call
+	trail  *trail.Trail // nil until a message for a handler is read
 
 	settling  bool      // a settle is under way
 	outcomeAt time.Time // when the oldest unsettled outcome was first seen

@@ -5,6 +5,8 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/relay/internal/class"
+	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
 // maxBackoff is the longest backoff of a lane whose operations fail.
@@ -21,17 +23,40 @@ type lane struct {
 	claimedEpoch int64     // the epoch of this relay's last claim
 	freeEpoch    int64     // the epoch at which a poll last found the lane free
 	freeSince    time.Time // when a poll first did so
+	woken        time.Time // when a wake-up last named the lane
 
 	hidden  map[dialect.TopicType]hiding // the classes that reads of due messages skip
 	misses  int                          // reads of due messages in a row that found nothing
 	dueAt   time.Time                    // the earliest time for the next such read
 	dueLast bool                         // the last read was for due messages
 
+	mix    class.Mix
+	newest int64 // the highest seq that a read of ready messages has returned
+	scout  scout
+
 	pins          pins
 	archiveFailed bool // the last settle could not write to the done table
 }
 
 func (l *lane) inBackoff(now time.Time) bool { return now.Before(l.backoffUntil) }
+
+// addToMix records a message that was just read. A ready one counts once, since a turn leaves mostly its most frequent type behind.
+func (l *lane) addToMix(it *window.Item) {
+	if !it.Parked() {
+		if it.Row.Seq <= l.newest {
+			return
+		}
+		l.newest = it.Row.Seq
+	}
+	if !it.Row.Blocked {
+		l.mix.Add(it.Flow)
+	}
+}
+
+// crowdedBy reports whether a flow's backlog would keep the lane's other classes waiting.
+func (l *lane) crowdedBy(f *class.Flow, now time.Time) bool {
+	return f.Stuck(now) || f.Class.Shared() && l.mix.Dominates(f)
+}
 
 // backOff leaves a lane alone, for longer each time, so that the relay does not spin on it.
 func (d *driver) backOff(l *lane, most time.Duration) {

@@ -28,7 +28,7 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 	early := passedEarly(c.items, errs)
 	for i, it := range c.items {
 		if it.Head() && errs[i] == nil {
-			it.Flow.Accept(d.now, c.Began)
+			it.Flow.Accept(d.now, c.beganFor(it))
 			w.Finish(it, window.Accepted)
 			h.turn.took = d.now.Sub(c.Began)
 		}

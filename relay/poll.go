@@ -31,17 +31,21 @@ func (d *driver) poll() {
 	if !p.due() {
 		return
 	}
+	atOnce := p.immediate
+	replace := p.recent() && d.roundSuffices()
 	p.scheduleNext()
-
-	if !p.recent() || !d.holdsAll() {
+	if !replace {
 		d.startPoll()
+		return
+	}
+	d.wakeAt(p.next)
+	if !atOnce && d.wakeUpsSuffice() {
 		return
 	}
 	for _, h := range d.holds {
 		h.reader.ready.signal()
 	}
 	d.read()
-	d.wakeAt(p.next)
 }
 
 // saturated reports whether every worker has a lane with more messages than it could read, so that a poll would
@@ -56,12 +60,17 @@ func (d *driver) saturated() bool {
 	return lanes >= d.cfg.Workers
 }
 
-// holdsAll reports whether the relay holds every lane, so that a round's read can replace a poll for ready messages.
-func (d *driver) holdsAll() bool {
-	if slices.ContainsFunc(d.holds, func(h *hold) bool { return h.closed() }) {
-		return false // a round does not read a closed lane
+// roundSuffices reports whether a round's read can replace a poll for ready messages. It
+// can if the relay holds every lane, or if each receiver wakes a relay that claims a free lane.
+func (d *driver) roundSuffices() bool {
+	switch {
+	case d.relay.engine.Rounder == nil, d.endsWhenEmpty():
+		return false
+	case slices.ContainsFunc(d.holds, (*hold).closed): // a round does not read a closed lane
+		return false
+	default:
+		return len(d.holds) == len(d.relay.lanes) || d.relay.receives() && !d.polls.immediate
 	}
-	return d.relay.engine.Rounder != nil && len(d.holds) == len(d.relay.lanes) && !d.endsWhenEmpty()
 }
 
 func (d *driver) startPoll() {

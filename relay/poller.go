@@ -20,6 +20,8 @@ type poller struct {
 	underWay  bool
 	last      time.Time // when the last poll began
 	disproved int64     // the last result of Floors.Disproved
+	// unannounced is when a message last came without a wake-up that named a held lane.
+	unannounced time.Time
 	// offers are the free lanes with work, least recently served first.
 	offers []dialect.Candidate
 	// clean is true if the relay has been idle since before the last poll. checked is true if

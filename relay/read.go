@@ -12,11 +12,11 @@ import (
 //
 //   - its lane may not read, or has had no sign of it (shouldRead);
 //   - the broker seems unreachable, and the lane has tried one batch (wantsReady);
-//   - the only handler has enough to do (worksThrough);
+//   - the handlers have enough to do (worksThrough);
 //   - the lane's window has no room (makeRoom);
 //   - the other windows fill the relay's budget of messages (startRound, startSingle);
 //   - its lane has little traffic, and the last round is still under way (read);
-//   - it is a retry, and reads skip its class because the breaker is open or the calls are stuck; or
+//   - it is a retry, and reads skip its class because the breaker is open or it crowds the lane; or
 //   - an older message of its key is in the window, since a read skips those keys.
 
 // read starts a read in each lane that should read and has room. Lanes with little traffic share one read: a round.
@@ -86,7 +86,7 @@ func (d *driver) wantsDue(h *hold) bool {
 	// More retries would only queue behind those that are about to get a call.
 	return !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
 		const parked = true
-		return q.Holds(window.Retry) && !q.Flow.Stuck(d.now) && q.Gate.Allows(parked) > 0
+		return q.Holds(window.Retry) && !h.lane.crowdedBy(q.Flow, d.now) && q.Gate.Allows(parked) > 0
 	})
 }
 

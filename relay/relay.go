@@ -119,6 +119,9 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	r.consumer = consumerIn(p)
 	destinations, names := As[Destinations](p)
 	_, r.onlyHandles = As[consumerPublisher](p)
+	if r.onlyHandles {
+		r.floors.SearchEvery = time.Second // handlers leave far fewer dead rows a second than a broker does
+	}
 	r.named = names || r.onlyHandles || cfg.Destination != ""
 	r.health = health{progress: progress, routed: names, asked: make(chan struct{})}
 	if _, probes := As[Prober](p); !probes {

@@ -35,10 +35,20 @@ func (d *driver) settle() {
 			due = due || h.window.Waiting == 0 || d.reachedOrSetTimer(h.outcomeAt.Add(every))
 		}
 	}
-	if due && d.reachedOrSetTimer(d.settleAt) {
-		d.settleAt = d.now.Add(every)
+	if due && d.reachedOrSetTimer(d.settled.Add(d.settlePeriod(round))) {
+		d.settled = d.now
 		d.settleRound(round)
 	}
+}
+
+// settlePeriod returns the least time between two rounds' settles. Handled messages
+// can wait longer, since the inbox keeps their effects from repeating.
+func (d *driver) settlePeriod(round []*hold) time.Duration {
+	keyWaits := func(h *hold) bool { return h.window.KeyWaits }
+	if d.relay.onlyHandles && !slices.ContainsFunc(round, keyWaits) {
+		return 5 * d.cfg.settleEvery()
+	}
+	return d.cfg.settleEvery()
 }
 
 // mustSettleNow reports whether a lane's outcomes cannot wait for a round.

@@ -34,9 +34,10 @@ func (t *turn) behind() bool { return !t.behindSince.IsZero() }
 // turns times the turns of a relay's holds. It starts no operation.
 type turns struct {
 	*loop
-	classes  *class.Set
-	peers    *peers
-	answered time.Time // when the last publish call ended
+	classes     *class.Set
+	peers       *peers
+	onlyHandles bool      // see [Relay.onlyHandles]
+	answered    time.Time // when the last publish call ended
 }
 
 // alone reports whether the list of running relays had no other when it was last read.
@@ -142,7 +143,7 @@ func (t *turns) allowsCall(h *hold, c *class.Class) bool {
 }
 
 // finishesBatch reports whether the lane has messages that it read a moment ago. They may go after its turn.
-// A busy handler gets longer if no other relay waits, since its messages would only be read again.
+// Busy handlers get longer if no other relay waits, since their messages would only be read again.
 func (t *turns) finishesBatch(h *hold) bool {
 	if t.alone() && t.worksThrough(h) {
 		return true

@@ -47,16 +47,34 @@ func (d *driver) takeWakeUps() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, lane := range w.lanes {
-		if h := d.relay.lanes[lane].hold; h != nil && !h.closed() {
-			h.reader.ready.signal()
-			d.polls.soon() // the transaction may also have written to lanes that the wake-up does not name
-		} else {
+		l := &d.relay.lanes[lane]
+		switch h := l.hold; {
+		case h != nil && !h.closed():
+			h.reader.wake()
+		case h == nil && d.heldElsewhere(l):
+		default:
 			w.all = true
 		}
+		l.woken = d.now
+		d.polls.soon() // the transaction may also have written to lanes that the wake-up does not name
 	}
 	if w.all {
 		d.polls.atOnce()
 	}
 	w.all = false
 	w.lanes = w.lanes[:0]
+}
+
+// receives reports whether the relay serves only a consumer that has a source. Almost every message then wakes one of its instances.
+func (r *Relay) receives() bool { return r.onlyHandles && r.consumer != nil && r.consumer.Receives }
+
+// heldElsewhere reports whether another instance is likely to hold a lane: this one has not got it after the last
+// wake-up, and its owner keeps it for a moment. If it is free after all, the next poll finds it.
+func (d *driver) heldElsewhere(l *lane) bool {
+	return d.relay.receives() && d.now.Sub(l.woken) < d.cfg.keepIdle()/2
+}
+
+// wakeUpsSuffice reports whether a wake-up has lately announced every message, so that no read is needed between two polls.
+func (d *driver) wakeUpsSuffice() bool {
+	return d.relay.receives() && d.now.Sub(d.polls.unannounced) >= d.cfg.keepIdle()
 }

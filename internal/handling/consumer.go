@@ -11,6 +11,8 @@ type Consumer struct {
 	Name string
 	// Timeout is the longest that is set for one of its handlers, or 0.
 	Timeout time.Duration
+	// Receives reports whether it has a source. The instance that stores a message then wakes its own relay.
+	Receives bool
 }
 
 // unseen holds the consumers of this process that no relay has found in its publisher.

@@ -23,8 +23,6 @@ type Rules struct {
 	RetryMin, RetryMax time.Duration
 	// Registered reports whether the type has a handler. Only the number of such types is bounded.
 	Registered bool
-	// Only reports whether the consumer has only one handler.
-	Only bool
 	// Ignored reports whether the type's messages are skipped at once. They may join any batch.
 	Ignored bool
 	// Calls is the most calls at a time.

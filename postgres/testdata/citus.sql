@@ -148,7 +148,8 @@ FROM (
     SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small
     FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
     WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, 0) THEN $2::bigint ELSE 0 END
-    ORDER BY m.seq LIMIT 258
+      AND (m.id = ANY (($7::uuid[])[width_bucket(m.seq - 1, $6::bigint[]) + 1 : width_bucket(m.seq, $6::bigint[])])) IS NOT TRUE
+    ORDER BY m.seq LIMIT 250
 ) AS b
 LIMIT CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $3::bigint END
 

@@ -644,7 +644,8 @@ FROM (
     WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, ((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
     + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
     + pg_relation_filenode($5::bigint & 4294967295)::bigint) << 32 | ($5::bigint & 4294967295)) THEN $2::bigint ELSE 0 END
-    ORDER BY m.seq LIMIT 258
+      AND (m.id = ANY (($7::uuid[])[width_bucket(m.seq - 1, $6::bigint[]) + 1 : width_bucket(m.seq, $6::bigint[])])) IS NOT TRUE
+    ORDER BY m.seq LIMIT 250
 ) AS b
 LIMIT CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $3::bigint END
 

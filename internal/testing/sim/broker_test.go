@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -32,8 +34,15 @@ func (p publisher) Classify(_, messageType string) relay.Class {
 	if !p.Typed {
 		return relay.Class{}
 	}
-	return relay.Class{Name: messageType, CountsTimeouts: true}
+	rules, _ := p.rules.LoadOrStore(messageType, &handling.Rules{Registered: true, Consumer: &p.identity})
+	return relay.Class{Name: messageType, CountsTimeouts: true, Rules: rules.(*handling.Rules)}
 }
+
+// consumer is the publisher of a typed plan.
+type consumer struct{ publisher }
+
+// Outbox shows the relay that it calls only handlers.
+func (c consumer) Outbox() *outbox.Outbox { return c.box }
 
 var errBroker = errors.New("no")
 
@@ -86,6 +95,9 @@ func (p publisher) Publish(ctx context.Context, messages []relay.Message) []erro
 	own := p.enter(messages)
 	name := p.process.name + string(messages[0].Payload)
 	time.Sleep(p.Latency + p.noise(name, 10*ms))
+	if messages[0].Type == bulkClass {
+		time.Sleep(p.BulkCall)
+	}
 	errs, worst := p.deliver(messages, own)
 	switch worst {
 	case hangs:

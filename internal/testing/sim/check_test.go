@@ -56,6 +56,7 @@ func (w *world) checkWrites(parkings int) {
 	if w.Lax || w.Poison != sound || len(w.Storm) > 0 || w.Churn || w.SickRelay != sound || w.TopicAilment == slow || w.WholeCall || w.Overload || w.Operation != nil {
 		return
 	}
+	parkings -= w.Bulk // each may be set aside once
 	classes, sick := 2, len(w.messages)
 	if !w.LastingOutage {
 		classes, sick = w.SickTopics, w.sick

@@ -20,6 +20,7 @@ const (
 	ownClass cause = iota
 	otherLanes
 	noRoom
+	behindBulk
 	noCall
 	fewCalls
 	failingLane
@@ -59,7 +60,7 @@ var guarantee = [...]struct {
 	paused: {"other retries of its class keep failing", "20 × `BreakerMax` + 3 × the outage's length", func(s *situation) time.Duration {
 		return 20*s.BreakerMax + 3*s.outage
 	}},
-	ownClass: {"messages of its class, or of a quick class, are ahead of it", "lanes × the messages ahead in its lane × the time of their call", func(s *situation) time.Duration {
+	ownClass: {"messages of its class, of a quick topic or of a mix of quick types are ahead of it", "lanes × the messages ahead in its lane × the time of their call", func(s *situation) time.Duration {
 		return times(s.lanes*s.ahead, s.call)
 	}},
 	otherLanes: {"other lanes have a backlog", "(`Turn` + two polls) × lanes / `Workers`", func(s *situation) time.Duration {
@@ -67,6 +68,9 @@ var guarantee = [...]struct {
 	}},
 	noRoom: {"messages of slow classes fill its lane's window", "1 s + one call, for each window ahead", func(s *situation) time.Duration {
 		return times(s.windows+1, time.Second+s.anyCall)
+	}},
+	behindBulk: {"another type's [backlog](scheduling.md#backlogs) is ahead of it, in a consumer", "1 s + one call + 0.1 s for each window ahead", func(s *situation) time.Duration {
+		return time.Second + s.anyCall + times(s.windows, 100*ms)
 	}},
 	noCall: {"all the relay's calls are in use", "one call", func(s *situation) time.Duration { return s.anyCall }},
 	fewCalls: {"the relay has fewer than four calls for each class", "two calls × classes, for each call or window ahead", func(s *situation) time.Duration {

@@ -54,6 +54,9 @@ type plan struct {
 	Overload      bool // one half of the lanes gets more sound messages than the relays can publish
 	Rush          int  // the size of a burst of sound messages
 	Churn         bool // relays join and leave
+	// Bulk is the size of a backlog of one sound type, and BulkCall the time of its calls.
+	Bulk     int
+	BulkCall time.Duration
 	// Storm lists the temporary faults.
 	Storm []string
 	// Operation is nil unless an operator acts.

@@ -74,7 +74,7 @@ func (w *world) checkProgress(before time.Time) (waits bool) {
 		if len(m.accepted) > 0 && m.calls == 0 || !retry && keys[row.KeyHash.V] {
 			return
 		}
-		if keys[row.KeyHash.V] = row.KeyHash.Valid; m.calls > 0 || m.controlled() {
+		if keys[row.KeyHash.V] = row.KeyHash.Valid; m.calls > 0 || m.controlled() || m.class == bulkClass {
 			return
 		}
 		if time.Since(m.wait.seen) > tick || m.wait.since.Before(w.calm) {
@@ -136,6 +136,9 @@ func (w *world) observeCauses(m *message, l *laneView, backlogs int) {
 	applies[failingLane] = time.Since(w.failed[m.lane]) <= 3*w.Config.PollMax && (len(w.processes) > 1 || !w.Full || time.Now().Before(w.listed))
 	others := l.rows - l.fresh[m.class] - l.retries[m.class]
 	applies[noRoom] = others >= w.window() || w.lanes[m.lane].messages >= w.window() || 2*w.all.messages >= w.Config.Workers*w.batch()
+	if w.Bulk > 0 { // only the stricter row applies
+		applies[behindBulk], applies[noRoom] = others > 0, false
+	}
 	applies[noCall] = slices.ContainsFunc(w.processes, func(p *process) bool { return time.Since(p.full) <= tick || w.isFull(p) })
 	applies[fewCalls] = applies[noCall] && (w.Ordered || w.slots() < 4*w.classes())
 	for c, holds := range applies {
@@ -153,7 +156,7 @@ func (w *world) checkWait(m *message) {
 	}
 	s := situation{
 		Config: w.Config, lanes: w.Lanes, classes: w.classes(), ahead: wait.own, windows: (wait.rows - 1) / w.window(),
-		call: max(wait.longest[0], w.Latency) + statements, anyCall: max(wait.longest[1], w.Latency) + statements, outage: wait.since.Sub(w.began),
+		call: max(wait.longest[0], w.Latency) + statements, anyCall: max(wait.longest[1], w.Latency, w.BulkCall) + statements, outage: wait.since.Sub(w.began),
 	}
 	first := isNew
 	if wait.retry {

@@ -33,6 +33,9 @@ func runRange(t *testing.T, from, to uint64) {
 
 func TestFixedSeeds(t *testing.T) {
 	runRange(t, 0, everydaySeeds)
+	for seed := range uint64(6) {
+		run(t, firstBulk+seed)
+	}
 	// These seeds cover cases that few random seeds reach.
 	for _, seed := range []uint64{
 		297472545575,  // a killed relay that is still listed
@@ -63,7 +66,7 @@ func TestFreshSeeds(t *testing.T) {
 		t.Skip("set OUTBOX_SIM to a number of seeds")
 	}
 	for range n {
-		run(t, rand.Uint64N(2*firstControlled))
+		run(t, rand.Uint64N(firstBulk+firstBulk/10))
 	}
 }
 
@@ -116,6 +119,7 @@ func (w *world) live() {
 	for range min(w.SickTopics, 10) {
 		w.sendSick()
 	}
+	w.sendBulk()
 	w.beginControls()
 	for i := range w.Relays {
 		w.start(i)
@@ -247,7 +251,7 @@ func (w *world) recover() {
 	failed := w.failure != ""
 	w.mu.Unlock()
 	close(w.cured)
-	end := time.Now().Add(6*w.Config.BreakerMax + 3*w.Config.PublishTimeout + 10*time.Second + times(len(w.messages), w.Latency+20*ms))
+	end := time.Now().Add(6*w.Config.BreakerMax + 3*w.Config.PublishTimeout + 10*time.Second + times(len(w.messages), w.Latency+w.BulkCall+20*ms))
 	for !failed && w.pending() && time.Now().Before(end) {
 		w.restartKilled()
 		time.Sleep(5 * tick)

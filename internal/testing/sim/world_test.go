@@ -17,6 +17,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -32,6 +33,9 @@ type world struct {
 	box   *outbox.Outbox
 	jobs  sync.WaitGroup
 	cured chan struct{} // closed when the lasting faults are gone
+
+	identity handling.Consumer // of a typed plan
+	rules    sync.Map          // its handlers' rules, by type
 
 	// The store's lock guards the fields below.
 	open     map[string]transaction // by key
@@ -111,14 +115,15 @@ type entry struct {
 func newWorld(t *testing.T, seed uint64) *world {
 	r := rand.New(rand.NewPCG(seed, 0))
 	w := &world{
-		plan: newPlan(r), t: t, seed: seed, rand: r, began: time.Now(), cured: make(chan struct{}),
+		plan: planOf(seed, r), t: t, seed: seed, rand: r, began: time.Now(), cured: make(chan struct{}),
 		open: map[string]transaction{}, keys: map[string][]*message{}, until: map[string]time.Time{}, begun: 1,
 		flows: map[flow]*activity{},
 	}
 	w.lanes, w.failed = make([]activity, w.Lanes), make([]time.Time, w.Lanes)
+	w.identity.Receives = w.Wakes > 0
 	w.store = memory.New(w.Lanes)
 	w.store.Full, w.store.Lax, w.store.Server = w.Full, w.Lax, 1
-	if seed >= firstControlled {
+	if seed >= firstControlled && seed < firstBulk {
 		w.planControls()
 	}
 	w.store.Around, w.store.OnHorizon = w.around, w.horizon
@@ -218,7 +223,11 @@ func (w *world) start(i int) {
 	w.processes[i] = p
 	cfg := w.Config
 	cfg.Owner, cfg.Observer = fmt.Sprint(p.name, "-", w.seed), relay.ObserverFunc(func(e relay.Event) { w.observe(p, e) })
-	r, err := relay.New(w.box, publisher{w, p}, cfg)
+	var to relay.Publisher = publisher{w, p}
+	if w.Typed {
+		to = consumer{publisher{w, p}}
+	}
+	r, err := relay.New(w.box, to, cfg)
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -13,4 +13,5 @@
 //   - outage.go: which answers trip or close the breaker, and the delays that a broker asks for
 //   - throttle.go: staying within a broker's quota
 //   - batching.go: the size of a handler's batches
+//   - mix.go: whether one handler has most of a lane's work
 package class

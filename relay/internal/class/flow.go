@@ -98,7 +98,8 @@ func (f *Flow) Stuck(now time.Time) bool {
 // Begin records the start of a call. When the call returns, report each of its results, and then call End.
 func (f *Flow) Begin(now time.Time) Call {
 	s := f.Class.set
-	if f.calls == 0 && !f.hung && now.Sub(f.ended) >= stuckAfter {
+	endedWell := !f.failed && f.moved.Equal(f.ended)
+	if f.calls == 0 && !f.hung && (endedWell || now.Sub(f.ended) >= stuckAfter) {
 		f.moved = now
 	}
 	f.spent = max(f.spent, s.clock) // an idle flow saves no time up

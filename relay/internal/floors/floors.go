@@ -29,6 +29,9 @@ const (
 
 // Floors holds the floor of each lane.
 type Floors struct {
+	// SearchEvery, if longer, replaces searchEvery.
+	SearchEvery time.Duration
+
 	lanes  []int64
 	server int64 // the server that the floors came from
 	sure   bool  // the last horizon's Sure field
@@ -162,7 +165,7 @@ func (f *Floors) Done(now time.Time, q Query, h *dialect.Horizon) {
 	if q.follow {
 		f.follow = now.Add(max(f.interval, spare))
 	} else {
-		f.search = now.Add(max(searchEvery, spare))
+		f.search = now.Add(max(searchEvery, f.SearchEvery, spare))
 	}
 	if q.sweep {
 		f.sweep = now.Add(max(sweepEvery, spare))

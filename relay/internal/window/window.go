@@ -107,6 +107,7 @@ type Window struct {
 	Load     Load // the load of all items
 	Waiting  int  // items without an outcome
 	Outcomes int  // items that Collect would return
+	KeyWaits bool // one of those is a failure or is parked, so a later read depends on its settle
 	Stalled  bool // a key cannot go on until one of those is settled
 
 	items    []*Item // in the order read
@@ -133,7 +134,7 @@ func (w *Window) Add(items []Item) {
 		w.added++
 		it.order = w.added
 		if it.Outcome != Waiting {
-			w.Outcomes++
+			w.addOutcome(it)
 			continue
 		}
 		w.Waiting++
@@ -225,7 +226,14 @@ func (w *Window) set(it *Item, o Outcome) {
 	if o == Left {
 		w.left = true
 	} else {
-		w.Outcomes++
+		w.addOutcome(it)
+	}
+}
+
+func (w *Window) addOutcome(it *Item) {
+	w.Outcomes++
+	if it.Parked() || it.Outcome != Accepted {
+		w.KeyWaits = true
 	}
 }
 
@@ -267,6 +275,7 @@ func (w *Window) Collect() []*Item {
 		}
 	}
 	w.Outcomes = 0
+	w.KeyWaits = false
 	w.Stalled = false
 	return items
 }

@@ -1,0 +1,175 @@
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// service is like a consumer with a handler for each type.
+type service struct {
+	*broker
+	calls    int // each handler's Concurrency
+	identity *handling.Consumer
+	rules    sync.Map
+}
+
+// newService returns a service whose handlers take about the given times, or else 2 ms. Those of type "retried" fail once.
+func newService(took map[string]time.Duration) *service {
+	return &service{broker: &broker{answer: func(_ context.Context, m relay.Message) error {
+		d := max(took[m.Type], 2*time.Millisecond)
+		time.Sleep(d + time.Duration(m.Seq%10)*d/40)
+		if m.Type == "retried" && m.Attempt == 1 {
+			return errors.New("not now")
+		}
+		return nil
+	}}}
+}
+
+// Outbox makes it look like a consumer.
+func (*service) Outbox() *outbox.Outbox { return nil }
+
+func (s *service) Classify(_, messageType string) relay.Class {
+	rules, _ := s.rules.LoadOrStore(messageType, &handling.Rules{Consumer: s.identity, Registered: messageType != "unknown", Calls: s.calls})
+	return relay.Class{Name: messageType, CountsTimeouts: true, Rules: rules.(*handling.Rules)}
+}
+
+// skewed returns n messages of five types.
+func skewed(n, keys int) []outbox.Message {
+	const types = "aaaaaaaaaaaaaaaaaaaaaaaabbbbbbbbccccddde"
+	dice := rand.New(rand.NewPCG(1, 2))
+	messages := overKeys(n, keys)
+	for i := range messages {
+		messages[i].Type = string(types[dice.IntN(len(types))])
+	}
+	return messages
+}
+
+// Other types pass a backlog, however quick its handler is. So do their retries.
+func TestBacklogDelaysNoOtherType(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
+	for _, took := range []time.Duration{40 * time.Millisecond, 150 * time.Millisecond, 400 * time.Millisecond} {
+		t.Run(took.String(), func(t *testing.T) {
+			listed(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
+				m.enqueue(t, o, typed("bulk", 6000)...)
+				s := newService(map[string]time.Duration{"bulk": took})
+				defer run(t, o, s, sixteen)()
+				trickle(t, m, o, s.broker, 8, 0, 3*time.Second)
+				trickle(t, m, o, s.broker, 8, 100*time.Millisecond, 500*time.Millisecond)
+				ids := m.enqueue(t, o, typed("retried", 4)...)
+				time.Sleep(3 * time.Second)
+				for _, id := range ids {
+					if n := len(s.times(id)); n != 2 {
+						t.Errorf("a message that fails once has had %d tries, want 2", n)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A quick type also passes if its messages are spread over the backlog.
+func TestQuickTypePassesFromWithinBacklog(t *testing.T) {
+	for _, every := range []int{2, 100} {
+		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			messages := typed("bulk", 3000)
+			for i := 0; i < len(messages); i += every {
+				messages[i].Type = "test"
+			}
+			m.enqueue(t, o, messages...)
+			s := newService(map[string]time.Duration{"bulk": 150 * time.Millisecond})
+			defer run(t, o, s, sixteen)()
+			trickle(t, m, o, s.broker, 1, 0, 4*time.Second)
+		})
+	}
+}
+
+func TestTypePassesHandlersAtTheirConcurrency(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		messages := typed("a", 1500)
+		for i := 0; i < len(messages); i += 2 {
+			messages[i].Type = "b"
+		}
+		m.enqueue(t, o, messages...)
+		s := newService(map[string]time.Duration{"a": 100 * time.Millisecond, "b": 100 * time.Millisecond})
+		s.calls = 1
+		defer run(t, o, s, sixteen)()
+		trickle(t, m, o, s.broker, 1, 0, 6*time.Second)
+	})
+}
+
+// A backlog stays ready unless a message could pass it.
+func TestBacklogIsNotParkedInVain(t *testing.T) {
+	for name, last := range map[string]outbox.Message{
+		"its own type":    {Type: "bulk"},
+		"one of its keys": {Type: "other", Key: typed("bulk", 2000)[1999].Key},
+		"no handler":      {Type: "unknown"},
+	} {
+		for _, took := range []time.Duration{100 * time.Millisecond, time.Second} {
+			listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+				m.enqueue(t, o, append(typed("bulk", 2000), last)...)
+				stop := run(t, o, newService(map[string]time.Duration{"bulk": took}), sixteen)
+				time.Sleep(5 * time.Second)
+				if stop(); m.Parkings > 0 {
+					t.Errorf("%s, at %v: %d messages were parked, want none", name, took, m.Parkings)
+				}
+			})
+		}
+	}
+}
+
+// A mixed backlog is never parked, and takes few reads and settles.
+func TestMixedBacklogCostsLittle(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
+	const n = 12000
+	for _, c := range []struct {
+		relays, keys   int
+		took           time.Duration
+		reads, queries float64 // the most for each message
+	}{
+		{1, 1000, 10 * time.Millisecond, 1.6, 0.025},
+		{2, n, 30 * time.Millisecond, 2.5, 0.04},
+		{1, n, 150 * time.Millisecond, 9, 0.3}, // a turn ends long before its window is handled
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			listed(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
+				m.enqueue(t, o, skewed(n, c.keys)...)
+				var queries atomic.Int64
+				m.Around = func(_ context.Context, op string, _ int, do func() error) error {
+					if op == "ready" || op == "round" || strings.HasPrefix(op, "settle") {
+						queries.Add(1)
+					}
+					time.Sleep(5 * time.Millisecond)
+					return do()
+				}
+				s := newService(map[string]time.Duration{"a": c.took, "b": c.took, "c": c.took, "d": c.took, "e": c.took})
+				for range c.relays {
+					defer run(t, o, s, sixteen)()
+				}
+				began := time.Now()
+				for len(s.got()) < n && time.Since(began) < 5*time.Minute {
+					time.Sleep(250 * time.Millisecond)
+				}
+				m.Mu.Lock()
+				defer m.Mu.Unlock()
+				if len(s.got()) != n || m.Parkings > 0 {
+					t.Errorf("%d of %d messages were handled and %d parked, want all and none", len(s.got()), n, m.Parkings)
+				}
+				if float64(m.RowsRead) > c.reads*n || float64(queries.Load()) > c.queries*n {
+					t.Errorf("%d messages took %d rows, and %d reads and settles", n, m.RowsRead, queries.Load())
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,73 @@
+package relay_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/handling"
+)
+
+// A consumer with modest traffic takes few operations for each message, whichever instance has stored it.
+func TestSteadyConsumerCostsLittle(t *testing.T) {
+	const n = 1000
+	for name, c := range map[string]struct {
+		instances, receivers int
+		operations           float64
+		p99                  time.Duration
+	}{
+		"alone":         {1, 1, 1.4, 5 * time.Millisecond},
+		"one receives":  {2, 1, 2, 250 * time.Millisecond},
+		"both receive":  {2, 2, 2.7, 100 * time.Millisecond},
+		"none is woken": {1, 0, 1.1, 100 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			listed(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
+				var operations atomic.Int64
+				m.Around = func(_ context.Context, _ string, _ int, do func() error) error {
+					operations.Add(1)
+					time.Sleep(time.Millisecond)
+					return do()
+				}
+				s := newService(nil)
+				s.identity = &handling.Consumer{Receives: true}
+				m.enqueue(t, o, overKeys(400, 400)...) // the instances divide the lanes
+				boxes := make([]*outbox.Outbox, c.instances)
+				for i := range boxes {
+					boxes[i] = m.open(t)
+					defer run(t, boxes[i], s, sixteen)()
+					time.Sleep(5 * time.Millisecond)
+				}
+				time.Sleep(200 * time.Millisecond)
+
+				operations.Store(0)
+				stored := make(map[[16]byte]time.Time)
+				for i := range n {
+					key := fmt.Sprint(i)
+					stored[m.enqueue(t, o, outbox.Message{Key: key})[0]] = time.Now()
+					if c.receivers > 0 {
+						boxes[i%c.receivers].WakeKeys(key)
+					}
+					time.Sleep(20 * time.Millisecond)
+				}
+				each := float64(operations.Load()) / n
+				time.Sleep(time.Second)
+				var waits []time.Duration
+				for id, at := range stored {
+					if len(s.times(id)) != 1 {
+						t.Fatalf("a message has had %d tries, want 1", len(s.times(id)))
+					}
+					waits = append(waits, s.times(id)[0].Sub(at))
+				}
+				slices.Sort(waits)
+				if p99 := waits[n*99/100]; each > c.operations || p99 > c.p99 {
+					t.Errorf("a message took %.2f operations, and 1%% waited over %v; want at most %v and %v", each, p99, c.operations, c.p99)
+				}
+			})
+		})
+	}
+}
