@@ -3,6 +3,8 @@ package receive
 import (
 	"context"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/backlog"
 )
 
 // This file keeps the backlog within its limit.
@@ -56,5 +58,14 @@ func (r *Receiver) countRoom(ctx context.Context, wasFull bool) (int, error) {
 	if err != nil {
 		return 0, r.wrap("count the backlog", err)
 	}
-	return min(int(limit-stats.Ready), r.cfg.MaxBacklog/10+1), nil
+	most := r.cfg.MaxBacklog/10 + 1
+	room := limit - stats.Ready
+	if room > 0 && room-stats.Retry-stats.Held < int64(most) { // otherwise the parked messages cannot matter
+		parked, err := backlog.Parked(ctx, r.engine, r.outbox.DB(), stats)
+		if err != nil {
+			return 0, r.wrap("count the backlog", err)
+		}
+		room -= parked
+	}
+	return min(int(room), most), nil
 }

@@ -39,11 +39,13 @@ type batch struct {
 // storeWhenRoom waits until the backlog is below its limit, and stores the messages.
 func (r *Receiver) storeWhenRoom(ctx context.Context, b batch) error {
 	for n := 1; ; n++ {
+		began := time.Now()
 		err := r.store(ctx, b)
 		if !errors.Is(err, errFull) {
 			return err
 		}
-		if !backoff.Sleep(ctx, backoff.Shared.Delay(n, minBackoff, time.Second)) {
+		rest := min(10*time.Since(began), countTimeout) // the handlers need the database more than the next count does
+		if !backoff.Sleep(ctx, max(rest, backoff.Shared.Delay(n, minBackoff, time.Second))) {
 			return err
 		}
 	}

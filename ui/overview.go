@@ -165,6 +165,9 @@ func (p *Page) findings(problems []string, now sample, c statusreport.Consumer) 
 	if c.Stall != "" {
 		list = append(list, finding{Text: "Stalled: " + visible(shell.Address(c.Stall, p.flags()))})
 	}
+	if c.AtLimit != "" {
+		list = append(list, finding{Text: "Full: " + visible(c.AtLimit)})
+	}
 	for _, loss := range c.Losses {
 		list = append(list, finding{"Lost: " + visible(shell.Address(loss.Finding(), p.flags())) + ".", "parked?id=" + loss.ID.String(), "Look at the notice"})
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backlog"
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/shell"
 )
@@ -28,6 +29,8 @@ type Consumer struct {
 	// Stall says why no messages arrive from the consumer's source, and what to do. It is empty if a
 	// receiver works, or if none has a source.
 	Stall string
+	// AtLimit says what has filled the backlog, and what to do. It is empty unless a receiver is [Full].
+	AtLimit string
 	// Losses holds the oldest losses that no operator has acknowledged.
 	Losses []Loss
 	// Unknown says why the receivers may not be read. All else is then zero.
@@ -78,11 +81,24 @@ func ReadConsumer(ctx context.Context, o *outbox.Outbox) (Consumer, error) {
 		return Consumer{}, err
 	}
 	c := sumUp(list, o.Tables().Prefix, engine.Of(o).ReportRows(o.Tables().Prefix))
+	if c.first(Full) != nil {
+		c.AtLimit = explainLimit(ctx, o)
+	}
 	some, err := o.Store().Stats(ctx, o.DB(), 1)
 	if err == nil {
 		c.Losses, err = ReadLosses(ctx, o, some)
 	}
 	return c, err
+}
+
+// explainLimit returns [Consumer.AtLimit].
+func explainLimit(ctx context.Context, o *outbox.Outbox) string {
+	const effect = "the backlog is at its limit, so all types wait"
+	name, err := Within(ctx, glance, func(ctx context.Context) (string, error) { return backlog.MainType(ctx, engine.Of(o), o.DB()) })
+	if err != nil || name == "" {
+		return effect + ": check that the handlers run and keep up, or raise MaxBacklog (--max-backlog)"
+	}
+	return fmt.Sprintf("%s; its main type is %q: check that its handler runs and keeps up, give it a consumer of its own, or raise MaxBacklog (--max-backlog)", effect, name)
 }
 
 func sumUp(list []outbox.ReceiverState, prefix, reportRows string) Consumer {

@@ -106,3 +106,8 @@ SELECT key_hash, MAX(seq), SUM(CASE WHEN CASE p.state WHEN 1 THEN 'scheduled' WH
 SELECT key_hash, MAX(seq), 0 FROM "SHOP"."OUTBOX_DONE" d WHERE 1 = 1
     AND d.outcome = :1
     AND (headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> HEXTORAW('657261736564')) AND done_at >= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:2 - 946684800000000) / 1000000, 'SECOND') AND done_at < TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:3 - 946684800000000) / 1000000, 'SECOND') AND key_hash IS NOT NULL AND key_hash IN (:4, :5) AND seq IS NOT NULL GROUP BY key_hash
+
+-- repair --
+SELECT COALESCE(SUM(k.n), 0) FROM (SELECT COUNT(*) AS n FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (SELECT lane FROM "SHOP"."OUTBOX_LANE")
+    AND p.state IN (:1, :2)
+    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') AND (p.available_at IS NULL OR p.attempts = 0 AND p.available_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP)) GROUP BY p.key_hash HAVING COUNT(p.available_at) > 0) k

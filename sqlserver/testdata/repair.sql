@@ -116,3 +116,8 @@ SELECT key_hash, MAX(seq), SUM(CASE WHEN p.state = 'held' THEN 1 ELSE 0 END) FRO
 SELECT key_hash, MAX(seq), 0 FROM [shop].[outbox_done] AS d WHERE 1 = 1
       AND d.outcome = 'published'
       AND headers <> 0x657261736564 AND done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at < CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND key_hash IS NOT NULL AND key_hash IN (@p3, @p4) AND seq IS NOT NULL GROUP BY key_hash
+
+-- repair --
+SELECT COALESCE(SUM(k.n), 0) FROM (SELECT COUNT(*) AS n FROM [shop].[outbox_parked] AS p WHERE p.lane IN (SELECT lane FROM [shop].[outbox_lane])
+      AND p.state IN ('retry', 'held')
+      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND (p.available_at IS NULL OR p.attempts = 0 AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6))) GROUP BY p.key_hash HAVING COUNT(p.available_at) > 0) k

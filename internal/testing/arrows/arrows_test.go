@@ -38,7 +38,7 @@ var rules = []rule{
 	{folder: "dialect"},
 	{folder: "internal/harness/demo", own: []string{".", "dialect", "relay", "inbox", "receive", "consumer", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/testing", own: []string{"*"}, others: []string{"*"}},
-	{folder: "internal/statusreport", own: []string{".", "dialect", "internal/control", "internal/frozen", "internal/sqlstore/sqlroutine", "internal/engine", "internal/shell"}, others: []string{"github.com/google/uuid"}},
+	{folder: "internal/statusreport", own: []string{".", "dialect", "internal/backlog", "internal/control", "internal/frozen", "internal/sqlstore/sqlroutine", "internal/engine", "internal/shell"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/harness/docker", others: []string{"github.com/moby/moby", "github.com/testcontainers/testcontainers-go"}},
 	{folder: "internal/harness/freezewatch", own: []string{"relay"}},
 	{folder: "internal/readiness", own: []string{".", "dialect", "internal"}},

@@ -53,6 +53,8 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(err)
 	_, err = tables.TallyDone(ctx, dialect.Filter{Outcome: dialect.Published}, []int64{1, 2}, 0, all.Until)
 	f.OK(err)
+	_, err = tables.CountUntried(ctx)
+	f.OK(err)
 	return f.listing("repair", executed()[before:])
 }
 

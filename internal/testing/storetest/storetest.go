@@ -91,6 +91,8 @@ var tests = []test{
 	{"OperatorWaitsForTheLane", testOperatorWaitsForTheLane},
 	{"Waits", testWaits},
 	{"WaitsInBacklog", testWaitsInBacklog},
+	{"BacklogCount", testBacklogCount},
+	{"BacklogOfOneType", testBacklogOfOneType},
 	{"Replay", testReplay},
 	{"ReplayFilters", testReplayFilters},
 	{"ReplayNewestRow", testReplayNewestRow},

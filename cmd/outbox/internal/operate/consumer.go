@@ -18,6 +18,7 @@ type consumerReport struct {
 	Duplicates  int64               `json:"duplicates"`
 	Undecodable int64               `json:"undecodable"`
 	Stalled     string              `json:"stalled,omitempty"`
+	AtLimit     string              `json:"at_limit,omitempty"`
 	Losses      []statusreport.Loss `json:"losses,omitempty"`
 	Receivers   []receiverReport    `json:"receivers"`
 }
@@ -39,7 +40,7 @@ func consumerJSON(c statusreport.Consumer) *consumerReport {
 	if !c.Exists() {
 		return nil
 	}
-	report := &consumerReport{Name: c.Name, Stored: c.Stored, Duplicates: c.Duplicates, Undecodable: c.Undecodable, Stalled: c.Stall, Losses: c.Losses}
+	report := &consumerReport{Name: c.Name, Stored: c.Stored, Duplicates: c.Duplicates, Undecodable: c.Undecodable, Stalled: c.Stall, AtLimit: c.AtLimit, Losses: c.Losses}
 	if c.Waiting >= 0 {
 		report.InBroker = &c.Waiting
 	}
@@ -80,6 +81,9 @@ func consumerRows(c statusreport.Consumer, s counted, flags string) [][]string {
 	}
 	if n := c.Earlier(); n > 0 {
 		rows = append(rows, []string{"earlier receivers", fmt.Sprintf("%d; --json lists them", n)})
+	}
+	if c.AtLimit != "" {
+		rows = append(rows, []string{"FULL", cli.Printable(c.AtLimit)})
 	}
 	if c.Stall != "" {
 		rows = append(rows, []string{"STALLED", cli.Printable(shell.Address(c.Stall, flags))})

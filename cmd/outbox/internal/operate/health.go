@@ -252,7 +252,7 @@ func lateness(ctx context.Context, o *outbox.Outbox, s counted, maxAge time.Dura
 	case oldest.Age > maxAge:
 		cause, err := "is a relay running, and does it reach the broker?", error(nil)
 		if c.Exists() {
-			cause = statusreport.LateConsumer
+			cause = cmp.Or(c.AtLimit, statusreport.LateConsumer)
 		} else if engine.Of(o).Has.Viewer {
 			cause, err = movement(ctx, o)
 		}

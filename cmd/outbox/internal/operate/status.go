@@ -346,6 +346,9 @@ func (r *statusReport) cells(s counted, c statusreport.Consumer, controls status
 	if c.Exists() {
 		notes = append(notes, cli.Printable(c.Summary()))
 	}
+	if c.AtLimit != "" {
+		notes = append(notes, cli.Printable(c.AtLimit))
+	}
 	if c.Stall != "" {
 		notes = append(notes, cli.Printable(c.Stall))
 	}

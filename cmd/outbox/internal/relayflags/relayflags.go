@@ -165,7 +165,7 @@ func (c *Flags) defineReceiver(fs *flag.FlagSet) {
 		}
 		return nil
 	})
-	cli.NumberFlag(fs, &r.MaxBacklog, "max-backlog", "the `number` of ready messages at which it stops taking more, as backpressure (default 100000)")
+	cli.NumberFlag(fs, &r.MaxBacklog, "max-backlog", "the `number` of waiting messages at which it stops taking more, as backpressure (default 100000)")
 	cli.NumberFlag(fs, &r.MaxPayload, "max-payload", "the largest payload in `bytes`; a larger message becomes a dead letter (default 4194304)")
 	fs.BoolVar(&r.Plain, "plain", false, "also accept messages that are not CloudEvents; each header flag implies it")
 	fs.StringVar(&r.IDHeader, "id-header", "", "the `header` with a plain message's id, unique in its topic; default: the broker's id or position")

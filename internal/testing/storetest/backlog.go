@@ -1,0 +1,106 @@
+package storetest
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backlog"
+	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// testBacklogCount checks which parked messages count toward a consumer's limit.
+func testBacklogCount(f *Fixture) {
+	f.Insert(lettered("a1 a2 a3 b1 b2 c1 c2 d1 d2 e1 e2 w x y z")...)
+	f.Insert(delayed(time.Nanosecond, in(1, "scheduled")))
+	lease := f.Claim(1, "me")
+	f.shelve(lease, 0, "e1")
+	f.settleOnly(lease, dialect.Settlement{Failed: []dialect.Failure{
+		{Ref: f.Ref("a1"), Delay: -time.Second, Blocking: true},
+		{Ref: f.Ref("b1"), Delay: time.Hour, Blocking: true},
+		{Ref: f.Ref("w"), Delay: -time.Second},
+		{Ref: f.Ref("x"), Delay: -time.Second},
+		{Ref: f.Ref("y"), Delay: time.Hour},
+	}})
+	f.park(lease, "a2:held a3:held b2:held c1:retry* c2:held d1:dead* d2:held e2:held z:retry")
+	n, err := backlog.Parked(f.Context(), f.Resolved(), f.DB, dialect.Stats{Retry: 1})
+	f.OK(err)
+	f.Is("a1 to a3, w and x", n, 5)
+}
+
+// testBacklogOfOneType checks that another type passes a backlog, that the limit then still holds, and that status names the cause.
+func testBacklogOfOneType(f *Fixture) {
+	const limit = 400
+	box := f.Box(f.DB)
+	c, err := consumer.New(box, consumer.Config{
+		Name: "mailer", Source: newsletters{resetAt: limit / 2}, Concurrency: 2, Logger: slog.New(slog.DiscardHandler),
+		Receive: receive.Config{Plain: true, MaxBacklog: limit}, Relay: relay.Config{Batch: 20},
+	})
+	f.OK(err)
+	var sent, resets atomic.Int64
+	consumer.Handle(c, outbox.Event[int]{Type: "newsletter"}, func(context.Context, *sql.Tx, int) error {
+		time.Sleep(150 * time.Millisecond)
+		sent.Add(1)
+		return nil
+	})
+	consumer.Handle(c, outbox.Event[int]{Type: "reset"}, func(context.Context, *sql.Tx, int) error {
+		resets.Add(1)
+		return nil
+	})
+	ctx, stop := context.WithCancel(f.Context())
+	defer stop()
+	running := f.start(func() (bool, error) { return true, c.Run(ctx) })
+	f.Await("the reset", func() bool { return resets.Load() > 0 })
+	f.Is("newsletters are set aside", f.Count(`SELECT COUNT(*) FROM {parked}`) > 0, true)
+	f.Await("status to name the type", func() bool {
+		seen, err := statusreport.ReadConsumer(ctx, box)
+		f.OK(err)
+		return strings.Contains(seen.AtLimit, `"newsletter"`)
+	})
+	before := c.Receiver().State().Stored
+	f.Await("the receiver to fill the backlog again", func() bool {
+		state := c.Receiver().State()
+		return state.Stored > before && state.Full
+	})
+	stop()
+	f.result(running)
+	if waiting := c.Receiver().State().Stored - sent.Load(); waiting > limit+limit/10+newsletterBatch {
+		f.Errorf("%d messages wait, with a limit of %d", waiting, limit)
+	}
+}
+
+const newsletterBatch = 10
+
+// newsletters is an endless source with one message of another type. All its keys are in one lane.
+type newsletters struct{ resetAt int }
+
+// Receive implements [receive.Source].
+func (s newsletters) Receive(ctx context.Context, sink receive.Sink) error {
+	var batch []receive.Delivery
+	for n := 0; ; n++ {
+		d := receive.Delivery{Topic: "newsletter", ID: fmt.Sprint(n), Key: Key(1 + n%30), Body: []byte("1")}
+		if n == s.resetAt {
+			d.Topic, d.Key = "reset", Key(0)
+		}
+		batch = append(batch, d)
+		if len(batch) < newsletterBatch {
+			continue
+		}
+		if err := sink.Store(ctx, batch); err != nil {
+			return err
+		}
+		batch = nil
+	}
+}
+
+// String implements [receive.Source].
+func (newsletters) String() string { return "newsletters" }
