@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/followup"
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqltx"
@@ -120,6 +121,10 @@ func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
 // whether f ran and committed; false with a nil error means a duplicate. Each consumer
 // has its own set of ids. If f enqueues messages, the commit wakes their outbox's relays.
 //
+// If messageID is a UUID, the messages that f enqueues in tx get ids that are derived from it, as in package consumer.
+// So a run after a failover yields the same ids. If one of them is still ready or scheduled, Handle starts
+// over with random ids. Any other messageID may mean another message in another database, and so yields random ids.
+//
 // If two calls get the same message at once, the second waits for the first. It returns
 // false if the first commits, and otherwise handles the message.
 //
@@ -147,7 +152,7 @@ func (in *Inbox) Handle(ctx context.Context, db *sql.DB, consumer, messageID str
 	if err := checkNames(consumer, messageID); err != nil {
 		return false, fmt.Errorf("inbox handle: %w", err)
 	}
-	return in.handle(ctx, db, once.Job{
+	job := once.Job{
 		Set: func(ctx context.Context, tx dialect.Tx) (bool, error) {
 			return in.engine.Store.Record(ctx, tx, consumer, messageID)
 		},
@@ -156,7 +161,28 @@ func (in *Inbox) Handle(ctx context.Context, db *sql.DB, consumer, messageID str
 			return in.engine.Sees(ctx, tx, consumer, messageID)
 		},
 		Glance: func(ctx context.Context) bool { return in.engine.Glance(ctx, db, consumer, messageID) },
-	}, f)
+	}
+	id, err := uuid.Parse(messageID)
+	if err != nil || f == nil {
+		return in.handle(ctx, db, job, f)
+	}
+	cause := followup.Cause{Inbox: dialect.Tables{Schema: in.cfg.Schema, Prefix: in.cfg.Prefix}, Consumer: consumer, ID: id}
+	return in.handleCause(ctx, db, job, cause, f)
+}
+
+// handleCause is like [Inbox.handle], and derives the ids of f's follow-ups from cause.
+func (in *Inbox) handleCause(ctx context.Context, db *sql.DB, job once.Job, cause followup.Cause, f func(context.Context, *sql.Tx) error) (handled bool, err error) {
+	var followUps followup.Attempt
+	effect := func(ctx context.Context, tx *sql.Tx) error {
+		end := followUps.Start(tx, cause)
+		defer end()
+		return f(ctx, tx)
+	}
+	handled, err = in.handle(ctx, db, job, effect)
+	if err != nil && followUps.Taken() {
+		return in.handle(ctx, db, job, effect)
+	}
+	return handled, err
 }
 
 // handle is Handle with the mark that job sets.

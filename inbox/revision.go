@@ -47,7 +47,8 @@ func (e *GapError) Is(target error) bool { return target == ErrGap }
 // [*GapError]; f does not run and nothing changes.
 //
 // HandleNext stores one number per consumer and key, which [Inbox.Purge] never deletes.
-// It shares no records with Handle. If the engine's Store is not a [dialect.Reviser],
+// It shares no records with Handle, and the messages that f enqueues get random ids.
+// If the engine's Store is not a [dialect.Reviser],
 // the error matches [errors.ErrUnsupported].
 func (in *Inbox) HandleNext(ctx context.Context, db *sql.DB, consumer, key string, revision int64, f func(ctx context.Context, tx *sql.Tx) error) (handled bool, err error) {
 	at, reviser, err := in.revision(consumer, key, revision)
