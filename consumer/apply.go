@@ -18,7 +18,7 @@ var (
 // Publish implements [relay.Publisher]: it handles each message, or each batch, in its own transaction. The relay must
 // serve the consumer's outbox.
 func (c *Consumer) Publish(ctx context.Context, messages []relay.Message) []error {
-	c.started.Store(true)
+	c.start(ctx)
 	c.identity.Reached(ctx)
 	c.reportIfHidden(ctx, messages)
 	if guard, ok := handling.CallOf(ctx).Guard.(relay.Middleware); ok {

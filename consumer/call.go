@@ -1,12 +1,18 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
+	"database/sql/driver"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime"
+	"slices"
 	"strings"
 
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/followup"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -54,25 +60,80 @@ func (t *transaction) callShared(ctx context.Context, i int) error {
 	if mayGoOn := handling.CallOf(ctx).MayGoOn; mayGoOn != nil && !mayGoOn(t.messages[i].Deadline) {
 		return errors.New("the shared transaction has lasted too long for its next message")
 	}
-	if staller := t.consumer.engine.Staller; staller != nil {
-		if err := staller.CheckRows(t.end); err != nil {
-			return err
-		}
+	if err := t.checkRows(); err != nil {
+		return err
 	}
 	own, cancel := context.WithCancelCause(handling.WithTimeout(t.contexts[i]))
 	context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })
 	return t.call(own, t.messages[i:i+1]) //nolint:contextcheck // it ends with ctx
 }
 
-// call calls the handler, and turns its panic into an error.
-func (t *transaction) call(ctx context.Context, messages []relay.Message) (err error) {
+// checkRows fails if a handler has left rows open that would stall the next one.
+func (t *transaction) checkRows() error {
+	if staller := t.consumer.engine.Staller; staller != nil {
+		return staller.CheckRows(t.end)
+	}
+	return nil
+}
+
+// call calls the type's handlers in order, until one fails. If there are several, the error says which.
+func (t *transaction) call(ctx context.Context, messages []relay.Message) error {
+	n := len(t.handler.run)
+	if n == 1 {
+		return t.callOne(ctx, 0, messages)
+	}
+	for i := range n {
+		err := t.callOne(ctx, i, cloneMessages(messages))
+		if i > 0 && err != nil && suggestsOpenRows(err) {
+			err = fmt.Errorf("%w; if an earlier handler left rows open, close each Rows and scan each Row", err)
+		}
+		if err == nil && i+1 < n {
+			err = cmp.Or(context.Cause(ctx), t.checkRows())
+		}
+		if err != nil {
+			return fmt.Errorf("handler %d of %d: %w", i+1, n, err)
+		}
+	}
+	return nil
+}
+
+// suggestsOpenRows reports whether err is what drivers return while rows are open. Not all of them export that error.
+func suggestsOpenRows(err error) bool {
+	return errors.Is(err, driver.ErrBadConn) || strings.Contains(err.Error(), "conn busy")
+}
+
+// cloneMessages returns a deep copy. A codec's value may refer to the payload, and a handler may change its value.
+func cloneMessages(messages []relay.Message) []relay.Message {
+	clones := slices.Clone(messages)
+	for i := range clones {
+		clones[i].Payload = slices.Clone(clones[i].Payload)
+		clones[i].Headers = maps.Clone(clones[i].Headers)
+	}
+	return clones
+}
+
+// callOne calls the type's handler with index i, and turns its panic into an error.
+func (t *transaction) callOne(ctx context.Context, i int, messages []relay.Message) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = &panicError{value: v, place: panicPlace()}
 		}
 	}()
+	if !t.handler.batches { // only a batch handler itself knows which message causes a follow-up
+		end := t.followUps.Start(t.own, t.consumer.cause(i, &messages[0]))
+		defer end()
+	}
 	t.ran = true
-	return t.handler.run(context.WithValue(ctx, messagesKey{}, messages), t.tx, messages)
+	return t.handler.run[i](context.WithValue(ctx, messagesKey{}, messages), t.tx, messages)
+}
+
+// cause returns the cause of the follow-ups that the handler with index i enqueues for m.
+func (c *Consumer) cause(i int, m *relay.Message) followup.Cause {
+	cause := followup.Cause{Inbox: c.outbox.Tables(), Consumer: c.cfg.Name, Handler: i, ID: m.ID}
+	if m.Headers[outbox.HeaderEdited] != "" {
+		cause.Edit = string(m.Payload)
+	}
+	return cause
 }
 
 type panicError struct {

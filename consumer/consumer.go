@@ -51,6 +51,7 @@ package consumer
 // Where to change what:
 //
 //   - handle.go registers handlers, and settings.go has their limits. unknown.go has the types without one.
+//   - share.go says whose transactions may be shared, and internal/followup/ derives the ids of follow-up events.
 //   - apply.go takes a relay's messages. transaction.go records them, and call.go calls the handler.
 //   - internal/once/ retries that transaction, and resolves a commit without an answer.
 //   - internal/trail/ has what a handler checks after a failover.
@@ -76,6 +77,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/receive"
@@ -138,8 +140,10 @@ type Consumer struct {
 	receiver   *receive.Receiver
 	relay      atomic.Pointer[relay.Relay] // that of the latest Run
 	handlers   map[string]*handler
-	skipped    handler // for types that are skipped at once
-	others     handler // for all other types without a handler
+	begin      Begin[*sql.Tx]  // beginSQL as one value, so that it has one identity
+	shareable  []sqltx.BeginID // from AllowShareTx
+	skipped    handler         // for types that are skipped at once
+	others     handler         // for all other types without a handler
 	ignored    map[string]bool
 	middleware []Middleware
 	started    atomic.Bool
@@ -224,6 +228,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 		startup.WarnWithout(log, "Verifier", "a failover or a handler's early commit can lose or reorder effects")
 	}
 	c.budget = joinBudget(o)
+	c.begin = c.beginSQL
 	c.skipped.begin = untyped(c.begin)
 	c.others.begin = untyped(c.begin)
 	c.records = trail.Inbox{Engine: e, DB: o.DB(), Tables: o.Tables(), Consumer: cfg.Name}
@@ -321,7 +326,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 	}
 	defer running.Delete(c.outbox)
 	defer c.receipts.flush(ctx)
-	c.started.Store(true)
+	c.start(ctx)
 	c.relay.Store(r)
 	if c.cfg.Source == nil {
 		return r.Run(ctx)
@@ -365,6 +370,13 @@ func (c *Consumer) Receiver() *receive.Receiver { return c.receiver }
 func (c *Consumer) Observe(o relay.Observer) {
 	c.beforeStart("Observe")
 	c.cfg.Relay.Observer = relay.Observers(c.cfg.Relay.Observer, o)
+}
+
+// start ends the time in which handlers and settings may change.
+func (c *Consumer) start(ctx context.Context) {
+	if c.started.CompareAndSwap(false, true) {
+		c.reportUnshared(ctx)
+	}
 }
 
 func (c *Consumer) beforeStart(call string) {

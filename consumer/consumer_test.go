@@ -289,7 +289,6 @@ func TestHandlePanicsOnMistakes(t *testing.T) {
 		consumer.Handle(f.Consumer, outbox.Event[int]{Type: eventType}, func(context.Context, *sql.Tx, int) error { return nil })
 	}
 	check("", "needs an event with a Type")
-	check(stepped.Type, "has a handler already")
 	f.deliver("", steps("k", 1)...)
 	check("late", "after the consumer had started")
 }

@@ -1,8 +1,10 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"time"
 
@@ -15,9 +17,10 @@ import (
 
 // A handler applies the messages of one type.
 type handler struct {
-	begin func(context.Context, *sql.DB, *sql.TxOptions) (tx any, own outbox.Tx, err error)
-	// run decodes the messages and calls the user's function. It is nil for types that have none.
-	run      func(ctx context.Context, tx any, messages []relay.Message) error
+	begin    func(context.Context, *sql.DB, *sql.TxOptions) (tx any, own outbox.Tx, err error)
+	beginID  sqltx.BeginID
+	run      []handlerFunc // in the order of registration; nil for types that have none
+	topic    string        // of its events, if any names one
 	batches  bool
 	settings Settings
 	timeout  time.Duration // from the settings, or 0
@@ -25,12 +28,19 @@ type handler struct {
 	running  int // guarded by the budget
 }
 
-// Handle makes f the handler of the event's type, in any topic. It panics if the type is empty or has a
-// handler already. To change its timeout or its retries, see [Consumer.Configure].
+// A handlerFunc decodes messages, and calls one of the user's functions.
+type handlerFunc func(ctx context.Context, tx any, messages []relay.Message) error
+
+// Handle adds f as a handler of the event's type, in any topic. It panics if the type is empty. To change
+// the type's timeout or its retries, see [Consumer.Configure].
 //
 // What f writes in tx, the record of the message and whatever f enqueues in tx commit together. Anything else,
 // such as an HTTP call, may happen again. f must return the error of any failed statement, must
 // not commit or roll back, and must return when ctx ends. Handlers of different keys run concurrently.
+//
+// A type's handlers run in the order in which they were added, in one transaction. Each decodes its own value. If one
+// fails, all roll back. Handle panics if it would mix batches with single messages, different [Begin] functions,
+// or events that name different topics.
 func Handle[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Context, tx *sql.Tx, value T) error) {
 	HandleWith(c, c.begin, event, f)
 }
@@ -40,7 +50,8 @@ func Handle[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Contex
 // db's connections, and must roll back when ctx ends.
 type Begin[Tx any] = func(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (tx Tx, own outbox.Tx, err error)
 
-// HandleWith is like [Handle], for a transaction of another type.
+// HandleWith is like [Handle], for a transaction of another type. All handlers of a type need the same begin, so keep a
+// closure or a method value in a variable. Settings.ShareTx applies to your own begin only after [AllowShareTx].
 func HandleWith[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], f func(ctx context.Context, tx Tx, value T) error) {
 	if f == nil {
 		panic(missingPart)
@@ -54,24 +65,27 @@ func HandleWith[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], 
 // If f fails, the batch is halved and each half is tried, until the bad message is alone. Only then does it spend an
 // attempt. After a timeout or a deadlock, f may get single messages for a while.
 // So it may see a message several times, and the batch may have just one.
+//
+// Messages that f enqueues get random ids. Derive each ID from that of its cause, or a failover can duplicate them.
 func HandleBatch[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Context, tx *sql.Tx, values []T) error) {
 	HandleBatchWith(c, c.begin, event, f)
 }
 
-// HandleBatchWith is like [HandleBatch], for a transaction of another type.
+// HandleBatchWith is like [HandleBatch], for a transaction of another type. It calls begin once for each batch, so
+// begin must not set a tenant, user or role from a message. Do that in f, for each value.
 func HandleBatchWith[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], f func(ctx context.Context, tx Tx, values []T) error) {
 	register(c, begin, event, true, f)
 }
 
-const missingPart = "consumer: Handle needs an event with a Type, and a function"
+const (
+	missingPart = "consumer: Handle needs an event with a Type, and a function"
+	sameBegin   = "pass the same function to each call; keep a closure or a method value in a variable"
+)
 
 func register[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], batches bool, f func(context.Context, Tx, []T) error) {
 	c.beforeStart("Handle")
 	if event.Type == "" || f == nil || begin == nil {
 		panic(missingPart)
-	}
-	if c.handlers[event.Type] != nil {
-		panic(fmt.Sprintf("consumer: type %q has a handler already", event.Type))
 	}
 	run := func(ctx context.Context, tx any, messages []relay.Message) error {
 		values := make([]T, len(messages))
@@ -85,9 +99,29 @@ func register[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], ba
 		typed, _ := tx.(Tx)
 		return f(ctx, typed, values)
 	}
-	c.handlers[event.Type] = &handler{begin: untyped(begin), batches: batches, run: run}
+	added := &handler{begin: untyped(begin), beginID: sqltx.IDOfBegin(begin), batches: batches, topic: event.Topic, run: []handlerFunc{run}}
+	if h := c.handlers[event.Type]; h == nil {
+		c.handlers[event.Type] = added
+	} else if err := h.join(added); err != nil {
+		panic(fmt.Sprintf("consumer: type %q has a handler already, and %v", event.Type, err))
+	}
 	c.deriveRules()
 	c.identity.Announce()
+}
+
+// join appends the functions of added to those of h, if they can run in one transaction.
+func (h *handler) join(added *handler) error {
+	switch {
+	case h.batches != added.batches:
+		return errors.New("a batch handler cannot share a transaction with a handler of single messages: use HandleBatch for both or neither, or add a second consumer")
+	case h.beginID != added.beginID:
+		return errors.New("another Begin starts its transaction, so they cannot share one: add a second consumer, or " + sameBegin)
+	case h.topic != "" && added.topic != "" && h.topic != added.topic:
+		return fmt.Errorf("its event has the topic %q, not %q, but both handlers would get the messages of all topics: rename one type, or leave Topic empty if you want that", h.topic, added.topic)
+	}
+	h.topic = cmp.Or(h.topic, added.topic)
+	h.run = append(h.run, added.run...)
+	return nil
 }
 
 func untyped[Tx any](begin Begin[Tx]) Begin[any] {
@@ -96,8 +130,8 @@ func untyped[Tx any](begin Begin[Tx]) Begin[any] {
 	}
 }
 
-// begin is the [Begin] of package sql.
-func (c *Consumer) begin(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (*sql.Tx, outbox.Tx, error) {
+// beginSQL is the [Begin] of package sql.
+func (c *Consumer) beginSQL(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (*sql.Tx, outbox.Tx, error) {
 	tx, end, err := dialect.Begin(ctx, c.outbox.Dialect(), db, opts)
 	return tx, sqltx.Join(tx, end), err
 }

@@ -33,7 +33,7 @@ type Settings struct {
 	// ShareTx lets a handler of single messages handle several in one transaction while they are backlogged. It never waits
 	// for more. If the transaction fails, each message is tried alone, at no cost in attempts. The messages
 	// hold each other's locks, and one's failure repeats the others' outside calls. If Config.Handlers
-	// sets it, a BatchSize of 1 turns it off for one type. Default: false.
+	// sets it, a BatchSize of 1 turns it off for one type. Your own [Begin] also needs [AllowShareTx]. Default: false.
 	ShareTx bool
 }
 
@@ -82,7 +82,8 @@ func (s Settings) or(d Settings) Settings {
 	}
 }
 
-// Configure replaces the settings of a type's handler. It panics if the type has no handler yet, or if a setting is invalid.
+// Configure replaces the settings of a type. They cover all its handlers together, also those that are added later.
+// It panics if the type has no handler yet, or if a setting is invalid.
 //
 //	billing.Configure(OrderPlaced.Type, consumer.Settings{Timeout: time.Minute, Concurrency: 4})
 func (c *Consumer) Configure(messageType string, s Settings) {
@@ -142,7 +143,7 @@ func (c *Consumer) rulesOf(h *handler, s Settings) handling.Rules {
 	case h.batches:
 		r.Batch = cmp.Or(s.BatchSize, defaultBatchSize)
 		r.Wait = cmp.Or(s.BatchWait, defaultBatchWait)
-	case r.Registered && s.ShareTx:
+	case r.Registered && s.ShareTx && c.mayShare(h):
 		r.Batch = cmp.Or(s.BatchSize, defaultShareSize)
 		r.Shares = true
 	}

@@ -5,14 +5,18 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -177,4 +181,44 @@ func TestRetriesOfNestedMiddlewareDoNotMultiply(t *testing.T) {
 			t.Errorf("the bad message ran %d times, want once shared and twice alone", runs)
 		}
 	})
+}
+
+func TestOwnBeginIsSharedOnlyIfAllowed(t *testing.T) {
+	on := consumer.Settings{ShareTx: true}
+	for name, c := range map[string]struct {
+		all, own               consumer.Settings
+		allowed                bool
+		transactions, warnings int
+	}{
+		"all types":    {all: on, transactions: 6, warnings: 1},
+		"one type":     {own: consumer.Settings{ShareTx: true, BatchSize: 3}, transactions: 6, warnings: 1},
+		"turned off":   {all: on, own: consumer.Settings{BatchSize: 1}, transactions: 6},
+		"allowed":      {all: on, allowed: true, transactions: 2},
+		"only allowed": {allowed: true, transactions: 6},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			var log strings.Builder
+			cfg := consumer.Config{Name: "billing", Handlers: c.all, Logger: slog.New(slog.NewTextHandler(&log, nil)), Relay: relay.Config{UntilEmpty: true}}
+			f := &fixture{t: t, Consumer: outboxtest.NewConsumer(t, outboxtest.New(t, outbox.Config{}), cfg)}
+			begin, other := tenant{"a"}.begin, tenant{"b"}.begin
+			seen := map[*sql.Tx]bool{}
+			consumer.HandleWith(f.Consumer, begin, stepped, func(_ context.Context, tx *sql.Tx, _ int64) error {
+				seen[tx] = true
+				return nil
+			})
+			f.Configure(stepped.Type, c.own)
+			wantPanic(t, "no handler uses this Begin", func() { consumer.AllowShareTx(f.Consumer, other) })
+			consumer.HandleWith(f.Consumer, other, exported, nothing)
+			consumer.AllowShareTx(f.Consumer, other)
+			if c.allowed {
+				consumer.AllowShareTx(f.Consumer, begin)
+			}
+			f.receive(steps("k", 1, 2, 3, 4, 5, 6)...)
+			f.must(f.Run(t.Context()))
+			warnings := strings.Count(log.String(), "AllowShareTx")
+			if len(seen) != c.transactions || warnings != c.warnings {
+				t.Errorf("got %d transactions and %d warnings, want %d and %d", len(seen), warnings, c.transactions, c.warnings)
+			}
+		})
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/followup"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/pool"
@@ -30,9 +31,12 @@ type transaction struct {
 	batch    bool              // the relay's call has several messages, so an error must not count against them all
 	step     *trail.Step
 
+	followUps followup.Attempt
+
 	began  time.Time
 	cancel context.CancelCauseFunc // rolls a batch back
 	tx     any                     // what the handler gets
+	own    dialect.Tx              // the same transaction, for the outbox
 	end    driver.Tx               // what ends tx
 	ids    []string                // the messages' ids, sorted and distinct
 	flags  []string                // their flags, if the engine needs any
@@ -56,6 +60,9 @@ func (t *transaction) run(ctx context.Context) error {
 		Begin: t.begin, Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept, Glance: t.glance, Intact: t.intact,
 	}
 	handled, err := job.Do(ctx)
+	if err != nil && t.followUps.Taken() && !t.givesUp() {
+		handled, err = job.Do(ctx)
+	}
 	if !t.ran && err != nil && c.engine.Dialect.Classify(err) == dialect.ReadOnly {
 		pool.Renew(ctx, c.engine, c.outbox.DB())
 	}
@@ -89,8 +96,9 @@ func (t *transaction) begin(ctx context.Context) (dialect.Tx, error) {
 		return nil, err
 	}
 	t.tx = tx
+	t.own = sqltx.Unwrap(own)
 	t.end = sqltx.End(own)
-	return sqltx.Join(sqltx.Unwrap(own), &watchedTx{Tx: own, of: t}), nil
+	return sqltx.Join(t.own, &watchedTx{Tx: own, of: t}), nil
 }
 
 // record records the messages, and reports whether the transaction has anything to commit.

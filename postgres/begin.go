@@ -62,6 +62,9 @@ func Begin(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (tx pgx.Tx, own
 	return t.tx, sqltx.Join(nativeTx{t.tx}, t), nil
 }
 
+// Messages may share a transaction of Begin.
+var _ = sqltx.IDOfBegin(Begin).MarkPlain()
+
 func txOptions(opts *sql.TxOptions) (options pgx.TxOptions, err error) {
 	if opts == nil {
 		return options, nil

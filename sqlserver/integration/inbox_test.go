@@ -54,3 +54,16 @@ func TestSharedTransactionStopsAtOpenRows(t *testing.T) {
 	f.Says([]string{fmt.Sprint(errors.Join(errs...))}, "left rows open")
 	f.Is("runs", runs, "[1 2]")
 }
+
+func TestSecondHandlerDoesNotFollowOpenRows(t *testing.T) {
+	f := unmigrated(t, standIn(t))
+	f.Migrate()
+	c := f.Consumer(f.Box(f.DB), consumer.Config{Handlers: consumer.Settings{MaxAttempts: 1}})
+	consumer.Handle(c, storetest.Counted, func(ctx context.Context, tx *sql.Tx, _ int) error {
+		return tx.QueryRowContext(ctx, f.SQL(`SELECT a.lane FROM {lane} AS a, {lane} AS b, {lane} AS c`)).Err()
+	})
+	consumer.Handle(c, storetest.Counted, func(context.Context, *sql.Tx, int) error { return nil })
+	f.Receive(c, "k", 1)
+	f.OK(c.Run(t.Context()))
+	f.Says(f.DeadReasons(c), "handler 1 of 2: the handler left rows open")
+}
