@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/outbox-suite/outbox"
@@ -29,6 +30,7 @@ var (
 	UsageMeasured  = outbox.Event[Usage]{Topic: "orders", Type: "usage.measured"}
 	InvoiceCreated = outbox.Event[Order]{Topic: "invoices", Type: "invoice.created"}
 	InvoiceSettled = outbox.Event[Order]{Topic: "invoices", Type: "invoice.settled"}
+	UsageBilled    = outbox.Event[Usage]{Topic: "invoices", Type: "usage.billed"}
 )
 
 func handleOrders(billing *consumer.Consumer, box *outbox.Outbox) {
@@ -40,6 +42,13 @@ func handleOrders(billing *consumer.Consumer, box *outbox.Outbox) {
 			return err
 		}
 		_, err := InvoiceCreated.Enqueue(ctx, box, tx, consumer.Message(ctx).Key, o)
+		return err
+	})
+}
+
+func handleRewards(billing *consumer.Consumer) {
+	consumer.Handle(billing, OrderPlaced, func(ctx context.Context, tx *sql.Tx, o Order) error {
+		_, err := tx.ExecContext(ctx, "INSERT INTO rewards (id, points) VALUES ($1, $2)", o.ID, o.Cents/100)
 		return err
 	})
 }
@@ -86,4 +95,20 @@ func handleUsage(billing *consumer.Consumer) {
 		return tx.SendBatch(ctx, &batch).Close()
 	})
 	billing.Configure(UsageMeasured.Type, consumer.Settings{BatchSize: 200, BatchWait: 100 * time.Millisecond})
+}
+
+func announceUsage(billing *consumer.Consumer, box *outbox.Outbox) {
+	consumer.HandleBatchWith(billing, postgres.Begin, UsageMeasured, func(ctx context.Context, tx pgx.Tx, all []Usage) error {
+		var followUps []outbox.Message
+		for i, cause := range consumer.Messages(ctx) {
+			m, err := UsageBilled.Message(cause.Key, all[i])
+			if err != nil {
+				return err
+			}
+			m.ID = uuid.NewSHA1(cause.ID, []byte("billing/usage.billed"))
+			followUps = append(followUps, m)
+		}
+		_, err := box.Enqueue(ctx, postgres.Tx(tx), followUps...)
+		return err
+	})
 }

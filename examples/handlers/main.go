@@ -72,9 +72,11 @@ func run() error {
 	}
 
 	handleOrders(billing, box)
+	handleRewards(billing)
 	handlePayments(billing, box)
 	handleReminders(billing)
 	handleUsage(billing)
+	announceUsage(billing, box)
 	billing.Ignore("order.viewed", "order.packed")
 
 	unwatch, err := telemetry.WatchConsumer(billing, telemetry.Config{})
@@ -101,4 +103,5 @@ func run() error {
 
 const tables = `
 CREATE TABLE IF NOT EXISTS invoices (id bigint PRIMARY KEY, cents bigint NOT NULL, paid boolean NOT NULL DEFAULT false);
+CREATE TABLE IF NOT EXISTS rewards (id bigint PRIMARY KEY, points bigint NOT NULL);
 CREATE TABLE IF NOT EXISTS usage (account bigint NOT NULL, units bigint NOT NULL)`
