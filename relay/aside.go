@@ -51,7 +51,7 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 		case it.Parked() && d.breakerWait(it) > 0:
 			d.skipRetry(h, q)
 		case it.Parked():
-			if h.lane.crowdedBy(q.Flow, d.now) { // let reads reach the retries of other classes
+			if h.lane.passesRetries(q.Flow, d.now) { // let reads reach the retries of other classes
 				h.lane.hide(q.TopicType, q.Flow, d.now.Add(2*d.cfg.hiddenRecheck()))
 			}
 			return

@@ -80,6 +80,9 @@ func (d *driver) addCall(h *hold, q *window.Queue, items []*window.Item) *call {
 	}
 	if q.Kind == window.Retry && q.Len() == 0 {
 		h.unhide(q.TopicType) // the next read may bring more
+		if h.lane.mix.Dominates(q.Flow) && !q.Flow.Class.Failing(d.now) {
+			h.lane.dueAt = d.now // its handler must not wait because a search for other types has found none
+		}
 	}
 	return c
 }

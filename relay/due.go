@@ -86,6 +86,9 @@ func (d *driver) adaptDepth(items []*window.Item, settleBegan time.Time) {
 func (d *driver) delayNextDue(f *fetch, found int) {
 	l := f.hold.lane
 	took := min(d.now.Sub(f.began), d.cfg.BreakerMax/searchFactor) // one very slow query delays reads for at most BreakerMax
+	if len(f.hidden) > 0 && !f.full {
+		l.passAt = d.now.Add(max(maxShortWait, searchFactor*time.Duration(len(d.holds))*took))
+	}
 	if found == 0 {
 		l.misses++
 		wait := backoff.Ceiling(l.misses, d.cfg.PollMin, d.cfg.PollMax) / 2
@@ -121,7 +124,7 @@ func (h *hold) unhide(what dialect.TopicType) {
 func (d *driver) skipHidden(f *fetch, limit *dialect.Limit) {
 	hidden := f.hold.lane.hidden
 	maps.DeleteFunc(hidden, func(_ dialect.TopicType, h hiding) bool {
-		return !d.now.Before(h.until) || !h.flow.Class.BreakerOpen(d.now) && !f.hold.lane.crowdedBy(h.flow, d.now)
+		return !d.now.Before(h.until) || !h.flow.Class.BreakerOpen(d.now) && !f.hold.lane.passesRetries(h.flow, d.now)
 	})
 	f.hidden = maps.Clone(hidden)
 	byName := func(a, b dialect.TopicType) int {

@@ -28,6 +28,7 @@ type lane struct {
 	hidden  map[dialect.TopicType]hiding // the classes that reads of due messages skip
 	misses  int                          // reads of due messages in a row that found nothing
 	dueAt   time.Time                    // the earliest time for the next such read
+	passAt  time.Time                    // the earliest time to read past a healthy backlog of retries
 	dueLast bool                         // the last read was for due messages
 
 	mix    class.Mix
@@ -56,6 +57,11 @@ func (l *lane) addToMix(it *window.Item) {
 // crowdedBy reports whether a flow's backlog would keep the lane's other classes waiting.
 func (l *lane) crowdedBy(f *class.Flow, now time.Time) bool {
 	return f.Stuck(now) || f.Class.Shared() && l.mix.Dominates(f)
+}
+
+// passesRetries reports whether the lane's reads should skip a flow's retries, to reach those of other classes.
+func (l *lane) passesRetries(f *class.Flow, now time.Time) bool {
+	return f.Stuck(now) || !now.Before(l.passAt) && l.crowdedBy(f, now)
 }
 
 // backOff leaves a lane alone, for longer each time, so that the relay does not spin on it.

@@ -86,7 +86,7 @@ func (d *driver) wantsDue(h *hold) bool {
 	// More retries would only queue behind those that are about to get a call.
 	return !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
 		const parked = true
-		return q.Holds(window.Retry) && !h.lane.crowdedBy(q.Flow, d.now) && q.Gate.Allows(parked) > 0
+		return q.Holds(window.Retry) && !h.lane.passesRetries(q.Flow, d.now) && q.Gate.Allows(parked) > 0
 	})
 }
 

@@ -173,3 +173,27 @@ func TestMixedBacklogCostsLittle(t *testing.T) {
 		})
 	}
 }
+
+// The search for other types' retries neither slows a parked backlog down nor reads it again and again.
+func TestParkedBacklogDrainsAtFullRate(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
+	const n, took = 10000, 10 * time.Millisecond
+	for _, lanes := range []int{1, 8} {
+		listed(t, lanes, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			m.enqueue(t, o, append(typed("bulk", n), typed("other", 100)...)...)
+			var reads atomic.Int64
+			m.Around = func(_ context.Context, op string, _ int, do func() error) error {
+				if op == "due" {
+					reads.Add(1)
+				}
+				time.Sleep(20 * time.Millisecond)
+				return do()
+			}
+			began := time.Now()
+			drain(t, o, newService(map[string]time.Duration{"bulk": took}), sixteen)
+			if took := time.Since(began); took > 13*time.Second || reads.Load() > n/75 || m.Parkings < n/2 {
+				t.Errorf("%d lanes: %d parked messages took %v and %d reads; the handlers need 8 s", lanes, m.Parkings, took, reads.Load())
+			}
+		})
+	}
+}
