@@ -29,7 +29,7 @@
 //
 // A handler's context ends after 10 seconds, and that counts as an attempt. [Settings] changes both limits. An error marked
 // by [Unavailable] or [RetryLater] costs no attempt. Nor does a database that fails before the handler starts. Each type
-// has its own limit of handlers, so a slow or failing one delays no other.
+// has its own limit of handlers, so a slow or failing one delays no other until its backlog reaches Receive.MaxBacklog.
 //
 // A message whose type has no handler waits an hour for a deploy, and is then dead; see Config.UnknownWait.
 //
@@ -137,6 +137,7 @@ type Consumer struct {
 	records    trail.Inbox
 	lease      time.Duration
 	flagUse    flagUse
+	sourceName string
 	receiver   *receive.Receiver
 	relay      atomic.Pointer[relay.Relay] // that of the latest Run
 	handlers   map[string]*handler
@@ -209,6 +210,9 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	log := cmp.Or(cfg.Logger, slog.Default()).With("consumer", cfg.Name)
 	c := &Consumer{cfg: cfg.withDefaults(o, log), outbox: o, engine: e, handlers: map[string]*handler{}, ignored: map[string]bool{}, notes: notes{log: log}}
 	c.identity = &handling.Consumer{Name: cfg.Name, Receives: cfg.Source != nil}
+	if cfg.Source != nil {
+		c.sourceName = cfg.Source.String()
+	}
 	var err error
 	c.inbox, err = inbox.New(o.Dialect(), inbox.Config{Schema: o.Tables().Schema, Prefix: o.Tables().Prefix, TxOptions: cfg.TxOptions})
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/deadlock"
 	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -149,4 +150,29 @@ func TestWaitingFollowUpFailsNoHandler(t *testing.T) {
 		s.must(err)
 	}
 	s.wantRows("outbox", 2*12)
+}
+
+// groupSource is a source that only has a name.
+type groupSource struct {
+	receive.Source
+	name string
+}
+
+func (s groupSource) String() string { return s.name }
+
+// Tenants have a database each, and consumers of one name. Each answers the same message.
+func TestTenantsYieldOtherIDs(t *testing.T) {
+	var ids []uuid.UUID
+	for _, cfg := range []consumer.Config{{}, {Receive: receive.Config{Name: "a"}}, {Source: groupSource{name: "a"}}, {Source: groupSource{name: "b"}}} {
+		cfg.Name = "shipping"
+		box := outboxtest.New(t, outbox.Config{})
+		f := &fixture{t: t, Consumer: outboxtest.NewConsumer(t, box, cfg)}
+		consumer.Handle(f.Consumer, exported, func(ctx context.Context, tx *sql.Tx, _ int64) error {
+			id, err := shipped.Enqueue(ctx, box, tx, "k", time.Time{})
+			ids = append(ids, id)
+			return err
+		})
+		f.deliver("", exports(1)...)
+	}
+	wantDistinct(t, ids, 4)
 }

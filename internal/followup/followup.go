@@ -19,9 +19,11 @@ import (
 type Cause struct {
 	Inbox    dialect.Tables
 	Consumer string
-	Handler  int // its index among the handlers of the message's type
-	ID       [16]byte
-	Edit     string // the payload, if an operator has edited it
+	// Group and Source tell apart consumers of one name, such as those of two tenants. Both get a message only if these differ.
+	Group, Source string
+	Handler       int // its index among the handlers of the message's type
+	ID            [16]byte
+	Edit          string // the payload, if an operator has edited it
 }
 
 // A Kind holds the parts of a follow-up that go into its id. The payload, the headers and the delay
@@ -80,7 +82,7 @@ func (r *Run) NextID(k Kind) [16]byte {
 	r.counts[k]++
 	c := &r.cause
 	id := hash(
-		c.Inbox.Schema, c.Inbox.Prefix, c.Consumer, strconv.Itoa(c.Handler), string(c.ID[:]), c.Edit,
+		c.Inbox.Schema, c.Inbox.Prefix, c.Consumer, c.Group, c.Source, strconv.Itoa(c.Handler), string(c.ID[:]), c.Edit,
 		k.Outbox.Schema, k.Outbox.Prefix, k.Topic, k.Type, k.Key, strconv.FormatBool(k.HasKey), strconv.Itoa(r.counts[k]),
 	)
 	if version := c.ID[6] >> 4; version == 7 {

@@ -14,12 +14,12 @@ import (
 func TestIDIsTheSameInEveryRelease(t *testing.T) {
 	tx := new(sql.Tx)
 	end := new(followup.Attempt).Start(tx, followup.Cause{
-		Inbox: dialect.Tables{Schema: "a", Prefix: "in"}, Consumer: "billing", Handler: 2,
+		Inbox: dialect.Tables{Schema: "a", Prefix: "in"}, Consumer: "billing", Group: "g", Source: "s", Handler: 2,
 		ID: uuid.MustParse("01941f29-7c00-7000-8000-000000000001"), Edit: "{}",
 	})
 	defer end()
 	kind := followup.Kind{Outbox: dialect.Tables{Schema: "b", Prefix: "out"}, Topic: "invoices", Type: "created", Key: "k", HasKey: true}
-	const want = "01941f29-7c00-7832-b9fe-9a8dcd659aeb"
+	const want = "01941f29-7c00-7673-a1af-a240645cf5ab"
 	if got := uuid.UUID(followup.In(tx).NextID(kind)); got.String() != want {
 		t.Errorf("got %v, want %s", got, want)
 	}
