@@ -52,8 +52,11 @@ func TestFixedSeeds(t *testing.T) {
 }
 
 func TestMoreFixedSeeds(t *testing.T) {
-	long.Nightly(t, "runs 240 further seeds")
+	long.Nightly(t, "runs 264 further seeds")
 	runRange(t, everydaySeeds, 200)
+	for seed := uint64(6); seed < 30; seed++ {
+		run(t, firstBulk+seed)
+	}
 }
 
 func TestFreshSeeds(t *testing.T) {
