@@ -3,10 +3,9 @@ package postgres
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
@@ -78,7 +77,7 @@ func (s *store) TakeIn(ctx context.Context, db dialect.DB, in optional.Incoming)
 	var c columns
 	for i := range in.Messages {
 		c.add(&in.Messages[i])
-		c.id[i] = uuid.UUID(in.Messages[i].ID).String() // the form that the inbox has
+		c.id[i] = inboxID(in.Messages[i].ID)
 	}
 	text, args := s.sql.takeIn, append(c.all(), in.Receipts, in.Handlers)
 	if len(in.Swaps) > 0 {
@@ -94,4 +93,9 @@ func (s *store) TakeIn(ctx context.Context, db dialect.DB, in optional.Incoming)
 		_, fresh[i] = slices.BinarySearch(stored, id)
 	}
 	return fresh, true, nil
+}
+
+// inboxID returns an id as the inbox has it, with hyphens.
+func inboxID(id [16]byte) string {
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
 }

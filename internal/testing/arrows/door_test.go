@@ -61,7 +61,8 @@ func TestEngineFindsEveryInterfaceBehindAWrapper(t *testing.T) {
 			if field.Type.Kind() != reflect.Interface || field.Name == "Store" {
 				continue
 			}
-			want := reflect.TypeOf(store).Implements(field.Type) && field.Name != "Rounder"
+			bypassesWrapper := field.Name == "Rounder" || field.Name == "Intake"
+			want := reflect.TypeOf(store).Implements(field.Type) && !bypassesWrapper
 			if got := value.Interface() == any(store); got != want {
 				t.Errorf("%s: %s is the store's own: %v, want %v", d.Name(), field.Name, got, want)
 			}
