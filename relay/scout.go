@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -43,8 +43,8 @@ type search struct {
 
 // front is the first waiting message of a handler's backlog.
 type front struct {
-	handler *handling.Rules
-	seq     int64
+	flow *class.Flow
+	seq  int64
 }
 
 // scoutLanes starts a scout's read in each lane that needs one.
@@ -62,7 +62,7 @@ func (d *driver) scoutLanes() {
 		}
 		queues := h.window.Queues()
 		if i := slices.IndexFunc(queues, func(q *window.Queue) bool { return d.mayHideOthers(h, q) }); i >= 0 {
-			d.readAhead(h, front{queues[i].Flow.Class.Rules, queues[i].Front().Row.Seq})
+			d.readAhead(h, front{queues[i].Flow, queues[i].Front().Row.Seq})
 		}
 	}
 }
@@ -117,7 +117,7 @@ func (d *driver) noteAhead(l *lane, first front, row *dialect.Row) {
 	c := d.useClass(row)
 	key := row.KeyHash
 	const retry = false
-	inBacklog := c.Rules == first.handler || l.crowdedBy(c.Flow(retry), d.now)
+	inBacklog := c.Rules == first.flow.Class.Rules || l.crowdedBy(c.Flow(retry), d.now)
 	switch {
 	case inBacklog:
 		if key.Valid && len(s.blocked) < scoutKeys/len(d.relay.lanes) {
@@ -126,7 +126,7 @@ func (d *driver) noteAhead(l *lane, first front, row *dialect.Row) {
 	case row.Blocked, key.Valid && s.blocked[key.V] >= first.seq:
 	case c.IsHandler() && !c.Rules.Registered: // it is ignored, or waits for a deploy
 	case d.relay.gates.Of(row.Topic, row.Type).Paused():
-	default:
+	case l.mix.Delays(first.flow, c):
 		s.found = max(s.found, row.Seq)
 	}
 }

@@ -197,3 +197,24 @@ func TestParkedBacklogDrainsAtFullRate(t *testing.T) {
 		})
 	}
 }
+
+// A database that stalls makes all handlers slow, so parking some types would help no other. If a type was
+// quick before, the relay parks about a window in each lane to learn that.
+func TestStallParksLittleOfMixedBacklog(t *testing.T) {
+	for from, most := range map[time.Duration]int{0: 0, time.Second: 1200} {
+		listed(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			m.enqueue(t, o, skewed(4000, 1000)...)
+			stall := time.Now().Add(from)
+			s := &service{broker: &broker{answer: func(context.Context, relay.Message) error {
+				if since := time.Since(stall); since >= 0 && since < 8*time.Second {
+					time.Sleep(400 * time.Millisecond)
+				}
+				time.Sleep(10 * time.Millisecond)
+				return nil
+			}}}
+			if drain(t, o, s, sixteen); m.Parkings > most {
+				t.Errorf("a stall after %v parked %d messages, want at most %d", from, m.Parkings, most)
+			}
+		})
+	}
+}

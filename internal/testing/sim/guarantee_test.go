@@ -60,7 +60,7 @@ var guarantee = [...]struct {
 	paused: {"other retries of its class keep failing", "20 × `BreakerMax` + 3 × the outage's length", func(s *situation) time.Duration {
 		return 20*s.BreakerMax + 3*s.outage
 	}},
-	ownClass: {"messages of its class, of a quick topic or of a mix of quick types are ahead of it", "lanes × the messages ahead in its lane × the time of their call", func(s *situation) time.Duration {
+	ownClass: {"messages of its class, of a quick topic or of a [mix of types](scheduling.md#backlogs) are ahead of it", "lanes × the messages ahead in its lane × the time of their call", func(s *situation) time.Duration {
 		return times(s.lanes*s.ahead, s.call)
 	}},
 	otherLanes: {"other lanes have a backlog", "(`Turn` + two polls) × lanes / `Workers`", func(s *situation) time.Duration {

@@ -20,8 +20,6 @@ const (
 type batching struct {
 	each             time.Duration // the time for one message, or 0 before the first success
 	batches, singles rate
-	all              rate    // of the calls that succeeded
-	cost             float64 // the last result of measureCost
 
 	singlyUntil time.Time // the end of the last fallback
 	factor      int       // its length, as a multiple of the time that its batch had lost
@@ -76,8 +74,7 @@ func (c *Class) Called(took time.Duration, n int, succeeded bool) {
 		return
 	}
 	r.add(n, took)
-	b.all.add(n, max(1, took))
-	b.cost = c.measureCost()
+	c.measure(took, n)
 	each := max(1, took/time.Duration(n))
 	b.each = max(each, (3*b.each+each)/4) // it rises at once, and falls slowly
 }

@@ -14,6 +14,7 @@ type Class struct {
 	topic                    string // the topic of its first message
 	destination              *destination
 	batching                 batching
+	cost                     cost
 	fresh, retries           Flow
 	used, accepted, answered time.Time
 

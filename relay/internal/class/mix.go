@@ -1,5 +1,14 @@
 package class
 
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// muchMore is the factor by which a backlog must slow other classes down before parking it pays.
+const muchMore = 9
+
 // mixSize is how many messages a Mix remembers of each kind. With fewer, chance would let a class dominate.
 const mixSize = 128
 
@@ -27,27 +36,49 @@ func (m *Mix) Add(f *Flow) {
 
 // Dominates reports whether a flow's class needs nine tenths of the time that those messages take.
 func (m *Mix) Dominates(f *Flow) bool {
-	each := f.Class.batching.cost
+	each := f.Class.cost.low()
 	var own, others float64
 	for _, c := range *m.latest(f) {
-		switch {
-		case c == f.Class:
+		if c == f.Class {
 			own += each
-		case c.batching.cost == 0: // it has had no success yet
-			others += each
-		default:
-			others += c.batching.cost
+		} else {
+			others += cmp.Or(c.cost.high(), each)
 		}
 	}
-	return own > 9*others
+	return own > muchMore*others
 }
 
-// measureCost returns the seconds that a message adds to the class's backlog, if the class has all the calls that it may have.
-func (c *Class) measureCost() float64 {
-	b := &c.batching
-	calls := c.set.cfg.Calls
-	if c.Rules.Calls > 0 {
-		calls = min(calls, c.Rules.Calls)
+// Delays reports whether a flow that dominates or is stuck delays another class. It does not if both are part of the
+// mix and about as slow, as when the database stalls.
+func (m *Mix) Delays(f *Flow, other *Class) bool {
+	if !slices.Contains(*m.latest(f), other) || m.Dominates(f) {
+		return true
 	}
-	return b.all.seconds / b.all.messages / float64(calls)
+	each := cmp.Or(f.Class.cost.low(), stuckAfter.Seconds()/f.Class.mostCalls())
+	return other.cost.high() > 0 && each > muchMore*other.cost.high()
+}
+
+// cost is the seconds that a message adds to its class's backlog, if the class has all the calls that it may have.
+// It is zero before the first success.
+type cost struct {
+	calls      rate
+	mean, last float64
+}
+
+// low and high bound the cost. A class is compared by its low and the others by their high, so one odd call parks nothing.
+func (c *cost) low() float64  { return min(c.mean, c.last) }
+func (c *cost) high() float64 { return max(c.mean, c.last) }
+
+// measure records a handler's call with n messages that has succeeded.
+func (c *Class) measure(took time.Duration, n int) {
+	took = max(1, took)
+	calls := &c.cost.calls
+	calls.add(n, took)
+	c.cost.mean = calls.seconds / calls.messages / c.mostCalls()
+	c.cost.last = took.Seconds() / float64(n) / c.mostCalls()
+}
+
+func (c *Class) mostCalls() float64 {
+	all := c.set.cfg.Calls
+	return float64(min(all, cmp.Or(c.Rules.Calls, all)))
 }
