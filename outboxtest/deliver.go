@@ -44,7 +44,7 @@ func Published(tb testing.TB, o *outbox.Outbox) []relay.Message {
 //
 //   - after 100 tries of a message that cost no attempt, as with [consumer.RetryLater] and [consumer.Unavailable], while no other makes progress;
 //   - after about 1,000 failures of one message;
-//   - once handlers have added 1,000 messages to the consumer's own outbox, and ten for each that was there.
+//   - if handlers keep adding messages to the consumer's own outbox: after 1,000, and ten more for each that waited at the start or then.
 //
 // The message then holds its key, and the next Deliver tries it again. A message that failed in an earlier
 // call is an error only if it holds a key of these messages, or if there are none. A paused message waits, and is no error.

@@ -68,8 +68,7 @@ func (d *drainer) drain(ctx context.Context) ([]outbox.Parked, error) {
 		}
 	}
 	if handles {
-		stats, _ := d.outbox.Stats(ctx) // the relay reports what is wrong with the database
-		d.publisher = relay.Wrap(d.publisher, newLimiter(d.tally, stats).publish)
+		d.publisher = relay.Wrap(d.publisher, newLimiter(ctx, d.tally, d.outbox).publish)
 	}
 	return d.runRounds(ctx)
 }

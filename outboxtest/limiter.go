@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -24,18 +25,39 @@ var errEndless = errors.New("the handlers keep enqueuing messages for their own 
 
 // A limiter makes each run of a consumer's relay end. It postpones the messages that the relay would try for ever.
 type limiter struct {
-	tally       *tally
+	tally  *tally
+	outbox *outbox.Outbox
+
+	mu          sync.Mutex
 	maxMessages int64
+	extended    bool
 }
 
-func newLimiter(t *tally, s outbox.Stats) limiter {
-	waiting := s.Ready + s.Scheduled + s.Retry + s.Shelved + s.Held
-	return limiter{tally: t, maxMessages: waiting + maxAdded + maxAddedEach*waiting}
+func newLimiter(ctx context.Context, t *tally, o *outbox.Outbox) *limiter {
+	return &limiter{tally: t, outbox: o, maxMessages: maxAdded + allowance(ctx, o)}
+}
+
+// allowance counts the waiting messages, and those that their handlers may add.
+func allowance(ctx context.Context, o *outbox.Outbox) int64 {
+	s, _ := o.Stats(ctx) // the relay reports what is wrong with the database
+	return (1 + maxAddedEach) * (s.Ready + s.Scheduled + s.Retry + s.Shelved + s.Held)
+}
+
+// exhausted reports whether the handlers have added too many messages. The
+// first time, it allows for those that wait, since one handler may enqueue thousands.
+func (l *limiter) exhausted(ctx context.Context) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.tally.distinct() >= l.maxMessages && !l.extended {
+		l.extended = true
+		l.maxMessages += allowance(ctx, l.outbox)
+	}
+	return l.tally.distinct() >= l.maxMessages
 }
 
 // publish is a [relay.Middleware].
-func (l limiter) publish(ctx context.Context, messages []relay.Message, next relay.Publisher) []error {
-	if l.tally.distinct() >= l.maxMessages {
+func (l *limiter) publish(ctx context.Context, messages []relay.Message, next relay.Publisher) []error {
+	if l.exhausted(ctx) {
 		// Only an outage can be the result of a whole batch.
 		return slices.Repeat([]error{postpone(relay.Unavailable(errEndless))}, len(messages))
 	}

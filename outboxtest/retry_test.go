@@ -167,6 +167,21 @@ func TestDeliverEndsAnEndlessChain(t *testing.T) {
 	}
 }
 
+func TestDeliverFinishesALargeFanOut(t *testing.T) {
+	long.Slow(t, "handles over a thousand messages")
+	t.Parallel()
+	c := outboxtest.NewConsumer(t, outboxtest.New(t, outbox.Config{}), consumer.Config{Name: "billing"})
+	consumer.Handle(c, step, func(ctx context.Context, tx *sql.Tx, n int) error {
+		for range n {
+			if _, err := c.Outbox().Enqueue(ctx, tx, stepOf("", 0)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	wantError(t, outboxtest.Deliver(t.Context(), c, stepOf("a", 1200)), nil)
+}
+
 func TestDrainEndsIfTheDatabaseIsClosed(t *testing.T) {
 	long.Slow(t, "waits for a relay to give up its settle")
 	t.Parallel()

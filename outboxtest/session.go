@@ -27,7 +27,7 @@ func sharesSession(ctx context.Context, o *outbox.Outbox) bool {
 		if err != nil {
 			return false // the relay reports it
 		}
-		defer conn.Close() // not sooner, or the pool would return it again
+		defer func() { _ = conn.Close() }() // not sooner, or the pool would return it again
 		_ = conn.Raw(func(session any) error {
 			sessions[i] = reflect.ValueOf(session)
 			return nil

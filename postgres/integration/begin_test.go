@@ -19,7 +19,7 @@ import (
 func TestOnlyBeginItselfIsShared(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		c := f.Consumer(f.Box(f.DB), consumer.Config{Handlers: consumer.Settings{ShareTx: true}})
-		own := func(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (pgx.Tx, outbox.Tx, error) {
+		own := func(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (pgx.Tx, outbox.Tx, error) { //nolint:gocritic // it must be another function
 			return postgres.Begin(ctx, db, opts)
 		}
 		nothing := func(context.Context, pgx.Tx, int) error { return nil }
