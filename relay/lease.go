@@ -84,6 +84,7 @@ func (d *driver) addHold(c dialect.Candidate) *hold {
 func (d *driver) dropHold(h *hold) {
 	h.cancel(nil)
 	h.lane.hold = nil
+	h.lane.woken = time.Time{}
 	d.holds = without(d.holds, h)
 }
 

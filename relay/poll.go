@@ -69,7 +69,7 @@ func (d *driver) roundSuffices() bool {
 	case slices.ContainsFunc(d.holds, (*hold).closed): // a round does not read a closed lane
 		return false
 	default:
-		return len(d.holds) == len(d.relay.lanes) || d.relay.receives() && !d.polls.immediate
+		return len(d.holds) == len(d.relay.lanes) || d.relay.receives() && !d.polls.expectsWork()
 	}
 }
 

@@ -22,6 +22,8 @@ type poller struct {
 	disproved int64     // the last result of Floors.Disproved
 	// unannounced is when a message last came without a wake-up that named a held lane.
 	unannounced time.Time
+	// retryBy is when a poll should have found the last retry with a short delay.
+	retryBy time.Time
 	// offers are the free lanes with work, least recently served first.
 	offers []dialect.Candidate
 	// clean is true if the relay has been idle since before the last poll. checked is true if
@@ -74,6 +76,16 @@ func (p *poller) slowDown() { p.notBefore = p.last.Add(min(p.cfg.PollMax, maxSho
 
 // recent reports whether the last poll is so recent that a read of all lanes may replace the next.
 func (p *poller) recent() bool { return p.now.Sub(p.last) < min(10*p.cfg.PollMin, p.cfg.PollMax/2) }
+
+// expectRetry keeps polls frequent until a retry with a short delay is due. A key's retries would add up any further wait.
+func (p *poller) expectRetry(delay time.Duration) {
+	if by := p.now.Add(delay + maxShortWait); delay <= maxShortWait && by.After(p.retryBy) {
+		p.retryBy = by
+	}
+}
+
+// expectsWork reports whether the next poll is likely to find what no round can.
+func (p *poller) expectsWork() bool { return p.immediate || p.now.Before(p.retryBy) }
 
 // begin records the start of a poll, and whether the relay is idle.
 func (p *poller) begin(idle bool) {

@@ -189,6 +189,9 @@ func (d *driver) noteStored(h *hold, it *window.Item) {
 		due := d.now.Sub(r.created) + it.Delay + time.Millisecond // the database counts the delay from the settle
 		r.lastDue.Store(max(r.lastDue.Load(), int64(due)))
 	}
+	if it.Outcome == window.Failed {
+		d.polls.expectRetry(it.Delay)
+	}
 	if untried(it.Err) && it.Delay == 0 { // it is still owed its first try
 		it.Flow.Class.Sweep(d.now)
 		h.unhide(it.TopicType())

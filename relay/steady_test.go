@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // A consumer with modest traffic takes few operations for each message, whichever instance has stored it.
@@ -70,4 +71,16 @@ func TestSteadyConsumerCostsLittle(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Rare polls must not add to each short delay of a key.
+func TestShortRetriesStayShort(t *testing.T) {
+	listed(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		s := newService(nil)
+		s.identity = &handling.Consumer{Receives: true}
+		ids := m.enqueue(t, o, slices.Repeat([]outbox.Message{{Key: "hot", Type: "retried"}}, 40)...)
+		defer run(t, o, s, relay.Config{RetryMin: 50 * time.Millisecond})()
+		time.Sleep(40 * 150 * time.Millisecond)
+		s.wantAccepted(t, ids...)
+	})
 }
