@@ -47,7 +47,7 @@ func Handle[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Contex
 
 // A Begin begins a transaction of a library's own type, such as pgx's or sqlx's. Handlers get tx. The consumer records
 // messages in own, which is the same transaction, and calls own's Commit or Rollback. The transaction must use
-// db's connections, and must roll back when ctx ends.
+// db's connections, and must roll back when ctx ends. An error counts as an outage unless [Permanent] marks it.
 type Begin[Tx any] = func(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (tx Tx, own outbox.Tx, err error)
 
 // HandleWith is like [Handle], for a transaction of another type. All handlers of a type need the same begin, so keep a

@@ -91,7 +91,7 @@ type Config struct {
 	Start time.Time
 	// MaxBacklog is the number of waiting messages at which the receiver stops taking more, of any type. Each instance
 	// may exceed it by a tenth and a batch. Messages that wait for a slow or unavailable handler count. Failed, dead and
-	// paused ones do not, nor do those that they hold, so that a blocked key never stops the others. Default: 100,000.
+	// paused ones do not, nor do those that they hold, so that one blocked key never stops the others. Default: 100,000.
 	MaxBacklog int
 	// MaxPayload is the largest payload in bytes. A larger message is kept as dead, in parts of this
 	// size, and holds its key. The outbox's own limits do not apply. Keep it below the largest statement that the

@@ -61,7 +61,7 @@ func (r *Receiver) countRoom(ctx context.Context, wasFull bool) (int, error) {
 	most := r.cfg.MaxBacklog/10 + 1
 	room := limit - stats.Ready
 	if room > 0 && room-stats.Retry-stats.Held < int64(most) { // otherwise the parked messages cannot matter
-		parked, err := backlog.Parked(ctx, r.engine, r.outbox.DB(), stats)
+		parked, err := backlog.Parked(ctx, r.engine, r.outbox.DB(), stats, int(limit))
 		if err != nil {
 			return 0, r.wrap("count the backlog", err)
 		}

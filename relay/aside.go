@@ -18,6 +18,12 @@ const inWayAfter = 100 * time.Millisecond
 // errSetAside is the reason of a message that is parked without a try.
 var errSetAside = errors.New(frozen.SetAsidePrefix)
 
+// backlogError is [errSetAside] for a handler that works. Receivers know its text.
+type backlogError struct{}
+
+func (backlogError) Error() string { return frozen.BacklogText }
+func (backlogError) Unwrap() error { return errSetAside }
+
 // untried reports whether err means that the relay parked the message without calling the publisher.
 func untried(err error) bool { return errors.Is(err, errSetAside) || errors.Is(err, errUnreleased) }
 
@@ -103,7 +109,7 @@ func (d *driver) setAsideError(c *class.Class) error {
 	case c.Asked(d.now) > 0 && !IsUnavailable(c.Cause):
 		return fmt.Errorf("%w: its destination asked for a pause", errSetAside)
 	case c.IsHandler() && !c.Failing(d.now):
-		return fmt.Errorf("%w: its handler has a backlog, and other types pass it", errSetAside)
+		return backlogError{}
 	case !c.BreakerOpen(d.now) || !IsUnavailable(c.Cause):
 		return fmt.Errorf("%w: its publishes are slow or fail", errSetAside)
 	case IsBackpressure(c.Cause):

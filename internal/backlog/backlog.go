@@ -1,7 +1,8 @@
 // Package backlog measures a consumer's backlog: the messages that wait only for their handler.
 //
 // Those are the ready messages, and those that were parked at no cost in attempts and are due, with the messages that they hold.
-// A message that has failed, is dead or is paused does not count, nor does what it holds. So a blocked key never stops the others.
+// A message that has spent an attempt, is dead or is paused does not count, nor does what it holds. A key that
+// waits for an outage or a deploy counts as at most a tenth of the limit. So one blocked key never stops the others.
 package backlog
 
 import (
@@ -12,12 +13,12 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
 )
 
-// Parked counts the parked part of the backlog, given the outbox's counts. For an engine that is not built in, it counts all retries.
-func Parked(ctx context.Context, e *engine.Engine, db dialect.DB, s dialect.Stats) (int64, error) {
+// Parked counts the parked part of a backlog with the given counts and limit. For an engine that is not built in, it counts all retries.
+func Parked(ctx context.Context, e *engine.Engine, db dialect.DB, s dialect.Stats, limit int) (int64, error) {
 	if s.Retry == 0 || !e.Has.Builtin {
 		return s.Retry, nil
 	}
-	return sqlrepair.New(e.SQL(), db).CountUntried(ctx)
+	return sqlrepair.New(e.SQL(), db).CountDue(ctx, limit/10)
 }
 
 // sampled is about how many messages MainType reads.
@@ -43,11 +44,12 @@ func MainType(ctx context.Context, e *engine.Engine, db dialect.DB) (string, err
 
 // sample returns the first retries, if most of the backlog is parked, and otherwise the first ready rows.
 func sample(ctx context.Context, e *engine.Engine, db dialect.DB) ([]sqlrepair.Row, error) {
-	s, err := e.Store.Stats(ctx, db, 100*sampled)
+	const limit = 100 * sampled
+	s, err := e.Store.Stats(ctx, db, limit)
 	if err != nil {
 		return nil, err
 	}
-	parked, err := Parked(ctx, e, db, s)
+	parked, err := Parked(ctx, e, db, s, limit)
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,7 @@ const (
 	ShelvedText    = "it waits for a pause or a pace"
 	UnreleasedText = "its lane was not released"
 	BegunText      = "a try began after its lane was taken over"
+	BacklogText    = SetAsidePrefix + ": its handler has a backlog, and other types pass it"
 	CrashedText    = "the process ended while it was being published or handled"
 )
 

@@ -98,7 +98,7 @@ func explainLimit(ctx context.Context, o *outbox.Outbox) string {
 	if err != nil || name == "" {
 		return effect + ": check that the handlers run and keep up, or raise MaxBacklog (--max-backlog)"
 	}
-	return fmt.Sprintf("%s; its main type is %q: check that its handler runs and keeps up, give it a consumer of its own, or raise MaxBacklog (--max-backlog)", effect, name)
+	return fmt.Sprintf("%s; its main type is %q: check that it has a handler that works and keeps up, give it a consumer of its own, or raise MaxBacklog (--max-backlog)", effect, name)
 }
 
 func sumUp(list []outbox.ReceiverState, prefix, reportRows string) Consumer {

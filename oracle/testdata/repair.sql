@@ -108,6 +108,6 @@ SELECT key_hash, MAX(seq), 0 FROM "SHOP"."OUTBOX_DONE" d WHERE 1 = 1
     AND (headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> HEXTORAW('657261736564')) AND done_at >= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:2 - 946684800000000) / 1000000, 'SECOND') AND done_at < TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:3 - 946684800000000) / 1000000, 'SECOND') AND key_hash IS NOT NULL AND key_hash IN (:4, :5) AND seq IS NOT NULL GROUP BY key_hash
 
 -- repair --
-SELECT COALESCE(SUM(k.n), 0) FROM (SELECT COUNT(*) AS n FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (SELECT lane FROM "SHOP"."OUTBOX_LANE")
+WITH due AS (SELECT p.key_hash, p.available_at, p.reason FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (SELECT lane FROM "SHOP"."OUTBOX_LANE")
     AND p.state IN (:1, :2)
-    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') AND (p.available_at IS NULL OR p.attempts = 0 AND p.available_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP)) GROUP BY p.key_hash HAVING COUNT(p.available_at) > 0) k
+    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') AND (p.available_at IS NULL OR p.attempts = 0 AND p.available_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP))) SELECT COALESCE(SUM(CASE WHEN k.failures > 0 AND k.n > 9 THEN 9 ELSE k.n END), 0) FROM (SELECT COUNT(*) AS n, COUNT(CASE WHEN key_hash IS NOT NULL AND reason <> :3 THEN available_at END) AS failures FROM due GROUP BY key_hash HAVING COUNT(available_at) > 0) k

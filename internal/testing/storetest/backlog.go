@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backlog"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -25,16 +26,23 @@ func testBacklogCount(f *Fixture) {
 	lease := f.Claim(1, "me")
 	f.shelve(lease, 0, "e1")
 	f.settleOnly(lease, dialect.Settlement{Failed: []dialect.Failure{
-		{Ref: f.Ref("a1"), Delay: -time.Second, Blocking: true},
+		{Ref: f.Ref("a1"), Delay: -time.Second, Blocking: true, Reason: frozen.BacklogText},
 		{Ref: f.Ref("b1"), Delay: time.Hour, Blocking: true},
-		{Ref: f.Ref("w"), Delay: -time.Second},
+		{Ref: f.Ref("w"), Delay: -time.Second, Reason: "away"},
 		{Ref: f.Ref("x"), Delay: -time.Second},
 		{Ref: f.Ref("y"), Delay: time.Hour},
 	}})
 	f.park(lease, "a2:held a3:held b2:held c1:retry* c2:held d1:dead* d2:held e2:held z:retry")
-	n, err := backlog.Parked(f.Context(), f.Resolved(), f.DB, dialect.Stats{Retry: 1})
-	f.OK(err)
-	f.Is("a1 to a3, w and x", n, 5)
+	count := func(limit int) int64 {
+		n, err := backlog.Parked(f.Context(), f.Resolved(), f.DB, dialect.Stats{Retry: 1}, limit)
+		f.OK(err)
+		return n
+	}
+	f.Is("a1 to a3, w and x", count(10), 5)
+	f.settleOnly(lease, dialect.Settlement{PublishedParked: f.ParkedRefs("a1")})
+	f.Is("the count once a2 is first", count(10), 4)
+	f.settleOnly(lease, dialect.Settlement{FailedParked: []dialect.Failure{{Ref: f.ParkedRefs("a2")[0], Delay: -time.Second, Blocking: true, Reason: "away"}}})
+	f.Is("the counts while a2 meets an outage", []int64{count(10), count(100)}, "[3 4]")
 }
 
 // testBacklogOfOneType checks that another type passes a backlog, that the limit then still holds, and that status names the cause.

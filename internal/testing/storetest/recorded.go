@@ -53,7 +53,7 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(err)
 	_, err = tables.TallyDone(ctx, dialect.Filter{Outcome: dialect.Published}, []int64{1, 2}, 0, all.Until)
 	f.OK(err)
-	_, err = tables.CountUntried(ctx)
+	_, err = tables.CountDue(ctx, 9)
 	f.OK(err)
 	return f.listing("repair", executed()[before:])
 }
