@@ -42,7 +42,7 @@ type Config struct {
 	// by destination; see [outbox.Obedience]. Default: none.
 	Destination string
 	// Workers is how many lanes with a backlog the relay serves at a time. Lanes without a backlog do
-	// not count toward this limit. Default: 4.
+	// not count toward this limit, and a consumer may serve more while one type has the backlog. Default: 4.
 	Workers int
 	// Batch is the most messages read and settled at a time. The relay holds at most one
 	// batch per worker. Default: 500.

@@ -18,9 +18,14 @@ func (d *driver) claimOffers() {
 		}
 	}
 	stopped := d.relay.controls.allPaused.Load() || d.cutOff()
+	most := d.cfg.Workers
+	crowded := len(d.polls.offers) > 0 && d.crowded()
+	if crowded {
+		most = max(most, crowdedLanes)
+	}
 	left := d.polls.offers[:0]
 	for _, c := range d.polls.offers {
-		if workers >= d.cfg.Workers || stopped || !d.turns.mayClaim(&d.relay.lanes[c.Lane]) {
+		if workers >= most || stopped || !d.turns.mayClaim(&d.relay.lanes[c.Lane], crowded) {
 			left = append(left, c)
 			continue
 		}
@@ -28,6 +33,21 @@ func (d *driver) claimOffers() {
 		d.claim(c)
 	}
 	d.polls.offers = left
+}
+
+// crowdedLanes replaces a lower Config.Workers while the relay is crowded. More lanes would leave each a tiny window.
+const crowdedLanes = 16
+
+// crowded reports whether one handler's backlog occupies the relay. It then has calls to spare for the other types, in any lane.
+func (d *driver) crowded() bool {
+	for _, h := range d.holds {
+		for _, q := range h.window.Queues() {
+			if q.Len() > 0 && q.Flow.Class.IsHandler() && h.lane.crowdedBy(q.Flow, d.now) {
+				return d.relay.classes.Several()
+			}
+		}
+	}
+	return false
 }
 
 // handOver closes the lanes that have had their turn, and releases those that are closed or idle.

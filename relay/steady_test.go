@@ -57,14 +57,7 @@ func TestSteadyConsumerCostsLittle(t *testing.T) {
 				}
 				each := float64(operations.Load()) / n
 				time.Sleep(time.Second)
-				var waits []time.Duration
-				for id, at := range stored {
-					if len(s.times(id)) != 1 {
-						t.Fatalf("a message has had %d tries, want 1", len(s.times(id)))
-					}
-					waits = append(waits, s.times(id)[0].Sub(at))
-				}
-				slices.Sort(waits)
+				waits := s.waits(t, stored)
 				if p99 := waits[n*99/100]; each > c.operations || p99 > c.p99 {
 					t.Errorf("a message took %.2f operations, and 1%% waited over %v; want at most %v and %v", each, p99, c.operations, c.p99)
 				}
@@ -83,4 +76,18 @@ func TestShortRetriesStayShort(t *testing.T) {
 		time.Sleep(40 * 150 * time.Millisecond)
 		s.wantAccepted(t, ids...)
 	})
+}
+
+// waits returns the sorted times from the storing of some messages to their only try.
+func (s *service) waits(t *testing.T, stored map[[16]byte]time.Time) []time.Duration {
+	t.Helper()
+	var waits []time.Duration
+	for id, at := range stored {
+		if len(s.times(id)) != 1 {
+			t.Fatalf("a message has had %d tries, want 1", len(s.times(id)))
+		}
+		waits = append(waits, s.times(id)[0].Sub(at))
+	}
+	slices.Sort(waits)
+	return waits
 }

@@ -43,14 +43,17 @@ type turns struct {
 // alone reports whether the list of running relays had no other when it was last read.
 func (t *turns) alone() bool { return t.peers.none }
 
-// mayClaim reports whether to claim a free lane.
-func (t *turns) mayClaim(l *lane) bool {
+// mayClaim reports whether to claim a free lane. A crowded relay leaves only its own last lanes to others.
+func (t *turns) mayClaim(l *lane, crowded bool) bool {
 	if !t.reachedOrSetTimer(l.backoffUntil) { // its last claim or read failed, or led to nothing
 		return false
 	}
 	allCallsHang := t.classes.Free() == 0 && t.answered.Before(l.freeSince) // no call has ended since the lane became free
 	if allCallsHang {
 		return false
+	}
+	if crowded && l.freeEpoch != l.claimedEpoch {
+		return t.reachedOrSetTimer(l.yieldUntil) || t.alone()
 	}
 	return !t.leavesToOthers(l) || t.alone()
 }
