@@ -104,7 +104,8 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 			continue
 		}
 		for _, q := range h.window.Queues() {
-			if !d.mayStart(h, q) {
+			mayWin := next == nil || q.Flow == next.Flow || q.Flow.First()
+			if !mayWin || !d.mayStart(h, q) {
 				continue
 			}
 			if q.Flow.First() { // the flow has no call, and has not used more than its share of the publisher's time

@@ -13,9 +13,20 @@ const muchMore = 9
 const mixSize = 128
 
 // A Mix remembers the classes of the latest new messages and retries that a lane has read. The zero value is empty.
-type Mix struct{ fresh, retries []*Class }
+type Mix struct{ fresh, retries sample }
 
-func (m *Mix) latest(f *Flow) *[]*Class {
+// A sample is the classes of some messages.
+type sample struct {
+	classes []*Class // the oldest first
+	counts  []count  // nil until asked for; each step of the relay asks many times
+}
+
+type count struct {
+	class    *Class
+	messages float64
+}
+
+func (m *Mix) latest(f *Flow) *sample {
 	if f.isRetries() {
 		return &m.retries
 	}
@@ -27,22 +38,37 @@ func (m *Mix) Add(f *Flow) {
 	if !f.Class.IsHandler() {
 		return
 	}
-	latest := m.latest(f)
-	if len(*latest) == mixSize {
-		*latest = (*latest)[1:]
+	s := m.latest(f)
+	if len(s.classes) == mixSize {
+		s.classes = s.classes[1:]
 	}
-	*latest = append(*latest, f.Class)
+	s.classes = append(s.classes, f.Class)
+	s.counts = nil
+}
+
+func (s *sample) byClass() []count {
+	if s.counts != nil {
+		return s.counts
+	}
+	for _, c := range s.classes {
+		if i := slices.IndexFunc(s.counts, func(n count) bool { return n.class == c }); i >= 0 {
+			s.counts[i].messages++
+		} else {
+			s.counts = append(s.counts, count{c, 1})
+		}
+	}
+	return s.counts
 }
 
 // Dominates reports whether a flow's class needs nine tenths of the time that those messages take.
 func (m *Mix) Dominates(f *Flow) bool {
 	each := f.Class.cost.low()
 	var own, others float64
-	for _, c := range *m.latest(f) {
-		if c == f.Class {
-			own += each
+	for _, n := range m.latest(f).byClass() {
+		if n.class == f.Class {
+			own = n.messages * each
 		} else {
-			others += cmp.Or(c.cost.high(), each)
+			others += n.messages * cmp.Or(n.class.cost.high(), each)
 		}
 	}
 	return own > muchMore*others
@@ -51,7 +77,7 @@ func (m *Mix) Dominates(f *Flow) bool {
 // Delays reports whether a flow that dominates or is stuck delays another class. It does not if both are part of the
 // mix and about as slow, as when the database stalls.
 func (m *Mix) Delays(f *Flow, other *Class) bool {
-	if !slices.Contains(*m.latest(f), other) || m.Dominates(f) {
+	if !slices.Contains(m.latest(f).classes, other) || m.Dominates(f) {
 		return true
 	}
 	each := cmp.Or(f.Class.cost.low(), stuckAfter.Seconds()/f.Class.mostCalls())
