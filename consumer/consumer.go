@@ -211,7 +211,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	c := &Consumer{cfg: cfg.withDefaults(o, log), outbox: o, engine: e, handlers: map[string]*handler{}, ignored: map[string]bool{}, notes: notes{log: log}}
 	c.identity = &handling.Consumer{Name: cfg.Name, Receives: cfg.Source != nil}
 	if cfg.Source != nil {
-		c.sourceName = cfg.Source.String()
+		c.sourceName = fmt.Sprint(cfg.Source) // in a test, it may be a placeholder whose String panics
 	}
 	var err error
 	c.inbox, err = inbox.New(o.Dialect(), inbox.Config{Schema: o.Tables().Schema, Prefix: o.Tables().Prefix, TxOptions: cfg.TxOptions})

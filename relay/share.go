@@ -9,6 +9,7 @@ package relay
 //   - another relay would serve it better (leavesToOthers).
 
 // claimOffers claims the lanes that the last poll found, as long as fewer than Config.Workers held lanes have a backlog.
+// A crowded relay claims more.
 func (d *driver) claimOffers() {
 	workers := 0
 	for _, h := range d.holds {
