@@ -51,7 +51,11 @@ func overKeys(n, keys int) []outbox.Message {
 	return messages
 }
 
-// Scouts read one type's backlog too, in case another type is behind it.
+// unnamed is a handler whose class has no name, so that no scout looks for other types.
+type unnamed struct{ *steadyHandler }
+
+func (h unnamed) Classify(topic, _ string) relay.Class { return h.steadyHandler.Classify(topic, "") }
+
 func TestHandlersBacklogIsReadOnce(t *testing.T) {
 	long.NightlyUnderRace(t, "simulates a long load")
 	const n = 16000
@@ -66,9 +70,8 @@ func TestHandlersBacklogIsReadOnce(t *testing.T) {
 				time.Sleep(5 * time.Millisecond)
 				return do()
 			}
-			drain(t, o, &steadyHandler{rules: handling.Rules{Batch: batch}, took: took}, sixteen)
-			const scouted = n
-			if m.RowsRead > n+n/4+scouted || queries.Load() > n/50 {
+			drain(t, o, unnamed{&steadyHandler{rules: handling.Rules{Batch: batch}, took: took}}, sixteen)
+			if m.RowsRead > n+n/4 || queries.Load() > n/50 {
 				t.Errorf("batches of %d: %d messages took %d rows, and %d reads and settles", batch, n, m.RowsRead, queries.Load())
 			}
 		})
