@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// muchMore is the factor by which a backlog must slow other classes down before parking it pays.
+// muchMore is the ratio at which a backlog is worth parking: its class needs this many times as long as the others.
 const muchMore = 9
 
 // mixSize is how many messages a Mix remembers of each kind. With fewer, chance would let a class dominate.
