@@ -68,7 +68,7 @@ fuzz: ## each fuzz target for FUZZTIME (20s)
 		done || exit 1; \
 	done
 
-# `outbox bench` measures against SQL written by hand instead: docs/performance.md.
+# `outbox bench` measures against SQL written by hand instead: docs/reference/performance.md.
 BENCH ?= .
 BENCHCOUNT ?= 6
 bench: ## a default relay's rate, latency and cost, compared with the last release

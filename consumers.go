@@ -80,7 +80,7 @@ func (o *Outbox) Receivers(ctx context.Context) ([]ReceiverState, error) {
 	return list, nil
 }
 
-// A Position is how far a consumer has stored a partition or a stream. See docs/failover.md.
+// A Position is how far a consumer has stored a partition or a stream. See docs/consume/failover.md.
 type Position struct {
 	Broker string `json:"broker"`
 	// Group names the consumer group or durable, and Topic the topic or stream.

@@ -41,7 +41,7 @@ func (o *Outbox) Purgeable(ctx context.Context, olderThan time.Duration) (int, e
 // false if the table was already partitioned. Relays detect the change and then drop
 // whole expired days, which frees their space.
 //
-// The database user must own the tables; see docs/engines.md for the cost. If the
+// The database user must own the tables; see docs/reference/engines/README.md for the cost. If the
 // engine has no partitions, the error matches [errors.ErrUnsupported].
 func (o *Outbox) PartitionDone(ctx context.Context) (bool, error) {
 	if !o.engine.Has.Partitioner {

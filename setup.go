@@ -25,7 +25,7 @@ import (
 //
 // If the database refuses an upgrade that the outbox can run without, for example because
 // the user may not create tables, Migrate logs a warning and returns no error. The same goes for the
-// routines that producers in other languages call (docs/producers.md), which Migrate creates last.
+// routines that producers in other languages call (docs/produce/other-languages.md), which Migrate creates last.
 func (o *Outbox) Migrate(ctx context.Context) ([]int, error) {
 	applied, err := o.engine.Store.Migrate(ctx, o.db)
 	if err != nil && len(applied) == 0 && o.engine.Dialect.Classify(err) == dialect.Other && o.lacksOnlyOptionalSteps(ctx) {

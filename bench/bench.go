@@ -1,6 +1,6 @@
 // Package bench compares the outbox with hand-written SQL on the same server.
 //
-// Deprecated: Run `outbox bench` instead; see docs/performance.md. These names remain so that
+// Deprecated: Run `outbox bench` instead; see docs/reference/performance.md. These names remain so that
 // existing programs still compile.
 package bench
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// A guarantee is a promise of docs/guarantees.md, with the scenarios and whole areas that test it.
+// A guarantee is a promise of docs/reference/guarantees.md, with the scenarios and whole areas that test it.
 type guarantee struct {
 	title     string
 	scenarios []string
@@ -17,7 +17,7 @@ func (g guarantee) covers(name string) bool {
 	return slices.Contains(g.scenarios, name) || slices.Contains(g.scenarios, area)
 }
 
-// guarantees follows the table in docs/scenarios.md. Each entry without a number tests several guarantees together.
+// guarantees follows the table in docs/reference/scenarios.md. Each entry without a number tests several guarantees together.
 var guarantees = []guarantee{
 	{"1. Atomic", []string{
 		"Enqueue/CommitIsFound", "Enqueue/CutAtEveryStep", "Enqueue/DuplicateID", "Enqueue/RefusedIsNotWritten",

@@ -239,7 +239,7 @@ func (o *operator) replay(id uuid.UUID) error {
 }
 
 // readyBeside names a message that was ready when another one of its key was replayed. If that replay undid a
-// discard, it may have parked the ready message during its publish, which repeats it; see docs/repairs.md.
+// discard, it may have parked the ready message during its publish, which repeats it; see docs/operate/repairs.md.
 type readyBeside struct{ ready, replayed uuid.UUID }
 
 // readyInKeyOf returns the ready rows that have the key of a message.

@@ -27,7 +27,7 @@ type Scenario struct {
 // Scenarios returns all scenarios, in the order of a report.
 func Scenarios() []Scenario {
 	// Each scenario is defined in the file promise_PROMISE_AREA.go. The promises are those of
-	// docs/guarantees.md, and the area is the first part of the scenario's name.
+	// docs/reference/guarantees.md, and the area is the first part of the scenario's name.
 	return []Scenario{
 		wrongLanesAreRefused,
 		rollbackLeavesNothing, lateCommitIsDelivered,

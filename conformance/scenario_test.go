@@ -14,7 +14,7 @@ import (
 // Each scenario is defined in promise_PROMISE_AREA.go, and no other file has such a name. PROMISE is
 // part of a row's title in the table of scenarios.md, without spaces. A topic may follow AREA.
 func TestFilesAreNamedAfterPromises(t *testing.T) {
-	page, err := os.ReadFile("../docs/scenarios.md")
+	page, err := os.ReadFile("../docs/reference/scenarios.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 func TestGuaranteesFollowTheDocs(t *testing.T) {
 	find := func(page, pattern string) [][]string {
-		text, err := os.ReadFile("../docs/" + page)
+		text, err := os.ReadFile("../docs/reference/" + page)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,12 +15,12 @@ import (
 func TestPagesQuoteTestedCode(t *testing.T) {
 	for page, patterns := range map[string][]string{
 		"../README.md":  {"../examples/quickstart/main.go"},
-		"producing.md":  {"../examples/producer/*.go"},
-		"embedding.md":  {"embedding_test.go", "../examples/embedding/orders.go", "../examples/embedding/pools.go"},
-		"middleware.md": {"../relay/example_wrap_test.go", "../receive/wrap_test.go"},
-		"handlers.md":   {"../examples/handlers/*.go"},
-		"kubernetes.md": {"../examples/handlers/ready.go"},
-		"codecs.md":     {"../examples/codecs/*.go"},
+		"produce/producing.md":  {"../examples/producer/*.go"},
+		"produce/embedding.md":  {"embedding_test.go", "../examples/embedding/orders.go", "../examples/embedding/pools.go"},
+		"deliver/middleware.md": {"../relay/example_wrap_test.go", "../receive/wrap_test.go"},
+		"consume/handlers.md":   {"../examples/handlers/*.go"},
+		"operate/kubernetes.md": {"../examples/handlers/ready.go"},
+		"produce/codecs.md":     {"../examples/codecs/*.go"},
 	} {
 		tested := oneLine(sources(t, patterns))
 		quotes := slices.DeleteFunc(blocks(document(t, page), "go"), isProgram)
@@ -58,7 +58,7 @@ func isProgram(code string) bool { return strings.HasPrefix(code, "package main\
 // The manual's programs compile. Among the slow tests they also pass vet, which first has to
 // analyze every dependency.
 func TestDocumentedProgramsCompile(t *testing.T) {
-	for _, page := range []string{"producing.md", "consumers.md"} {
+	for _, page := range []string{"produce/producing.md", "consume/consumers.md"} {
 		t.Run(page, func(t *testing.T) { compileProgram(t, page) })
 	}
 }

@@ -55,7 +55,7 @@ func TestCapabilities(t *testing.T) {
 	engines := map[string]dialect.Dialect{
 		"PostgreSQL": postgres.New(), "MySQL": mysql.New(), "SQL Server": sqlserver.New(), "Oracle": oracle.New(), "SQLite": sqlite.New(),
 	}
-	page, err := os.ReadFile("engines.md")
+	page, err := os.ReadFile("reference/engines/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}

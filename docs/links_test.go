@@ -12,6 +12,7 @@ import (
 
 var (
 	relativeLink = regexp.MustCompile(`\]\(([^)#:\s]*)(?:#([^)\s]*))?\)`)
+	linkInCode   = regexp.MustCompile(`\bdocs/([\w/-]+\.md)(?:#([\w-]+))?`)
 	fencedCode   = regexp.MustCompile("(?s)```.*?```")
 	headingLine  = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	punctuation  = regexp.MustCompile(`[^\pL\pN _-]`)
@@ -19,50 +20,80 @@ var (
 
 // Each relative link leads to a file, and to one of its headings if it names one.
 func TestDocumentLinks(t *testing.T) {
-	for _, page := range pages(t, "..") {
+	for _, page := range files(t, "..", ".md") {
 		for _, link := range relativeLink.FindAllStringSubmatch(prose(t, page), -1) {
 			file, anchor := link[1], link[2]
 			target := page
 			if file != "" {
 				target = filepath.Join(filepath.Dir(page), file)
 			}
-			info, err := os.Stat(target)
-			if err != nil {
-				t.Errorf("%s: the link's target %s does not exist", page, file)
-				continue
-			}
-			if info.IsDir() {
-				target = filepath.Join(target, "README.md")
-			}
-			if anchor != "" && !slices.Contains(anchors(t, target), anchor) {
-				t.Errorf("%s: %s has no heading for #%s", page, target, anchor)
-			}
+			checkLink(t, page, target, anchor)
 		}
 	}
 }
 
+// Errors, help texts, comments, alerts and manifests name pages and headings that exist. So does
+// testdata/released-links.txt, which alone may name a page that has moved.
+func TestLinksInCode(t *testing.T) {
+	links := 0
+	for _, file := range files(t, "..", ".go", ".html", ".java", ".js", ".json", ".py", ".sh", ".sql", ".txt", ".yaml", ".yml") {
+		for _, link := range linkInCode.FindAllStringSubmatch(document(t, file), -1) {
+			links++
+			checkLink(t, file, link[1], link[2])
+		}
+	}
+	if links == 0 {
+		t.Error("the code names no page")
+	}
+}
+
+// checkLink checks that the target exists, and has a heading for the anchor unless that is empty.
+func checkLink(t *testing.T, from, target, anchor string) {
+	t.Helper()
+	info, err := os.Stat(target)
+	if err != nil {
+		t.Errorf("%s: the link's target %s does not exist", from, target)
+		return
+	}
+	if hasMoved(t, target) && filepath.Base(from) != "released-links.txt" {
+		t.Errorf("%s: %s has moved: link to its new place", from, target)
+	}
+	if info.IsDir() {
+		target = filepath.Join(target, "README.md")
+	}
+	if anchor != "" && !slices.Contains(anchors(t, target), anchor) {
+		t.Errorf("%s: %s has no heading for #%s", from, target, anchor)
+	}
+}
+
+// hasMoved reports whether a file is a page that only points to its new place.
+func hasMoved(t *testing.T, file string) bool {
+	t.Helper()
+	return filepath.Ext(file) == ".md" && strings.HasPrefix(document(t, file), "This page has moved")
+}
+
 func TestIndexListsEveryPage(t *testing.T) {
 	index := document(t, "README.md")
-	for _, page := range pages(t, ".") {
-		if page != "README.md" && !strings.Contains(index, "]("+filepath.ToSlash(page)+")") {
+	for _, page := range files(t, ".", ".md") {
+		if page != "README.md" && !hasMoved(t, page) && !strings.Contains(index, "]("+filepath.ToSlash(page)+")") {
 			t.Errorf("docs/README.md does not list %s", page)
 		}
 	}
 }
 
-// pages returns the project's Markdown files in and below a folder.
-func pages(t *testing.T, folder string) []string {
+// files returns the project's files with one of the extensions, in and below a folder.
+func files(t *testing.T, folder string, extensions ...string) []string {
 	t.Helper()
 	var all []string
 	err := filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && d.Name() == "node_modules":
-			return filepath.SkipDir // other people's documents
+		case d.IsDir() && (d.Name() == "node_modules" || d.Name() == ".git"):
+			return filepath.SkipDir
 		case d.IsDir() && strings.HasPrefix(d.Name(), "_"):
 			return filepath.SkipDir // another test may remove it at any time
-		case strings.HasSuffix(path, ".md"):
+		case !d.IsDir() && slices.Contains(extensions, filepath.Ext(path)):
 			all = append(all, path)
 		}
 		return nil

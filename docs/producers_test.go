@@ -63,9 +63,9 @@ func blocks(text, language string) []string {
 // heading is the section "".
 func statements(t *testing.T, heading string, d dialect.Dialect) []string {
 	t.Helper()
-	text, _, _ := strings.Cut(document(t, "producers.md"), "\n## ")
+	text, _, _ := strings.Cut(document(t, "produce/other-languages.md"), "\n## ")
 	if heading != "" {
-		text = section(t, document(t, "producers.md"), heading)
+		text = section(t, document(t, "produce/other-languages.md"), heading)
 	}
 	verb := regexp.MustCompile(map[string]string{"postgres": "^SELECT ", "mysql": "^CALL ", "sqlite": "^(INSERT|DELETE) "}[d.Name()])
 	return slices.DeleteFunc(blocks(text, "sql"), func(s string) bool { return !verb.MatchString(s) })
@@ -290,7 +290,7 @@ func TestPlainInsert(t *testing.T) {
 			return
 		}
 		o := migrated(t, db, d, outbox.Config{})
-		execute(t, db, blocks(section(t, document(t, "producers.md"), "Plain INSERT"), "sql")[0])
+		execute(t, db, blocks(section(t, document(t, "produce/other-languages.md"), "Plain INSERT"), "sql")[0])
 		if got := published(t, o); !slices.Equal(got, []string{orderPlaced}) {
 			t.Errorf("got %q, want %q", got, orderPlaced)
 		}
@@ -303,7 +303,7 @@ func TestPlainInsertIsStrict(t *testing.T) {
 			return
 		}
 		o := migrated(t, db, d, outbox.Config{})
-		insert := blocks(section(t, document(t, "producers.md"), "Plain INSERT"), "sql")[1]
+		insert := blocks(section(t, document(t, "produce/other-languages.md"), "Plain INSERT"), "sql")[1]
 		conn, err := db.Conn(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -346,7 +346,7 @@ func rows(t *testing.T, text, heading string) [][]string {
 func vectors(t *testing.T) map[string][3]string {
 	t.Helper()
 	keys := map[string][3]string{}
-	for _, row := range rows(t, document(t, "producers.md"), "key | UTF-8") {
+	for _, row := range rows(t, document(t, "produce/other-languages.md"), "key | UTF-8") {
 		key, err := hex.DecodeString(row[1])
 		if err != nil {
 			t.Fatal(err)
@@ -368,7 +368,7 @@ func TestVectors(t *testing.T) {
 			t.Errorf("%q: got %v, the document says %v", key, got, want)
 		}
 	}
-	ids := rows(t, document(t, "producers.md"), "id of a message")
+	ids := rows(t, document(t, "produce/other-languages.md"), "id of a message")
 	if len(ids) != 3 {
 		t.Errorf("producers.md lists %d ids, want 3", len(ids))
 	}
@@ -382,7 +382,7 @@ func TestVectors(t *testing.T) {
 
 // TestSnippetIsTheExample keeps the page's function equal to the one that test/languages runs.
 func TestSnippetIsTheExample(t *testing.T) {
-	snippet := blocks(document(t, "producers.md"), "python")[0]
+	snippet := blocks(document(t, "produce/other-languages.md"), "python")[0]
 	if !strings.Contains(document(t, "../examples/python/sqlite_enqueue.py"), snippet) {
 		t.Error("the function in producers.md differs from examples/python/sqlite_enqueue.py")
 	}

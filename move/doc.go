@@ -1,5 +1,5 @@
 // Package move carries an outbox to another database, of the same engine or another, without
-// draining it first. docs/porting.md is the manual.
+// draining it first. docs/switch/porting.md is the manual.
 //
 // # Protocol
 //

@@ -81,7 +81,7 @@ func (m *mover) catchUp(ctx context.Context) error {
 // send moves records to the target. If an id is already taken, it sends them one by one.
 func (m *mover) send(ctx context.Context, table dialect.Table, records []dialect.Record, check func(dialect.Table, *dialect.Record) error) error {
 	if err := fits(check, table, records); err != nil {
-		return fmt.Errorf("%w: raise the limit, or see docs/porting.md", err)
+		return fmt.Errorf("%w: raise the limit, or see docs/switch/porting.md", err)
 	}
 	err := m.insert(ctx, table, records, false)
 	switch {

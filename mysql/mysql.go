@@ -19,8 +19,8 @@
 //
 // A message too large for max_allowed_packet is refused before it is sent. The binary log
 // must not use STATEMENT format, which the servers refuse at READ COMMITTED. Multi-primary
-// clusters have rules of their own; see docs/engines.md. TiDB and sharded Vitess are refused;
-// see docs/distributed.md.
+// clusters have rules of their own; see docs/reference/engines/README.md. TiDB and sharded Vitess are refused;
+// see docs/reference/engines/distributed.md.
 //
 // The seq column is AUTO_INCREMENT, which rises within and across inserts in every
 // innodb_autoinc_lock_mode. Gaps are harmless.
@@ -30,7 +30,7 @@
 // that no message will appear below a floor. So reads get slower until that snapshot ends.
 package mysql
 
-// The engines share their file names; docs/writing-an-engine.md lists them. Start with these:
+// The engines share their file names; docs/internals/writing-an-engine.md lists them. Start with these:
 //
 //   - queries.go holds the statements, and columns.go a message's columns.
 //   - sql.go describes the SQL for the shared code that searches, repairs and moves.

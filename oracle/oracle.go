@@ -49,7 +49,7 @@
 // creates a user.
 package oracle
 
-// The engines share their file names; docs/writing-an-engine.md lists them. Start with these:
+// The engines share their file names; docs/internals/writing-an-engine.md lists them. Start with these:
 //
 //   - queries.go holds the statements, and columns.go a message's columns.
 //   - sql.go describes the SQL for the shared code that searches, repairs and moves.

@@ -167,7 +167,7 @@ func routineRemedy(err error) string {
 	case errors.Is(err, errNotCompiled) && unreachable.MatchString(err.Error()):
 		return "grant the schema's owner EXECUTE on DBMS_LOB, UTL_I18N, UTL_RAW and the JSON types, directly and not through a role, and migrate again"
 	case errors.Is(err, errNotCompiled):
-		return "report this with the server's version, and use the INSERT in docs/producers.md meanwhile"
+		return "report this with the server's version, and use the INSERT in docs/produce/other-languages.md meanwhile"
 	}
 	return ""
 }

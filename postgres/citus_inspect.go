@@ -89,7 +89,7 @@ func (l layout) problem() string {
 			return "the server is a worker, and " + workerRemedy
 		case t.spread:
 			return fmt.Sprintf("Citus spreads %s over several nodes, which share no snapshot, so keys could lose their order: "+
-				"undo that as docs/citus.md shows, and %s", t.table, layoutRemedy)
+				"undo that as docs/reference/engines/citus.md shows, and %s", t.table, layoutRemedy)
 		}
 	}
 	for _, t := range l.tables {

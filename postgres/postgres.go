@@ -9,14 +9,14 @@
 // It asks Pgpool-II to send its reads to the primary. If any proxy sends a relay's read to a
 // standby, the read fails.
 //
-// It detects Citus, and then serves a distributed schema through the coordinator; see docs/citus.md.
+// It detects Citus, and then serves a distributed schema through the coordinator; see docs/reference/engines/citus.md.
 //
 // Every statement is written for READ COMMITTED, and the engine's transactions ask for
 // it. Once Check has seen a stricter default, single statements get such a transaction
 // too. A relay calls Check when it starts.
 package postgres
 
-// The engines share their file names; docs/writing-an-engine.md lists them. Start with these:
+// The engines share their file names; docs/internals/writing-an-engine.md lists them. Start with these:
 //
 //   - queries.go holds the statements, and columns.go a message's columns.
 //   - sql.go describes the SQL for the shared code that searches, repairs and moves.

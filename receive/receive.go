@@ -21,7 +21,7 @@
 //
 // The receiver reads CloudEvents in binary and in JSON form, and with Config.Plain any other message too.
 // Another producer's event gets a UUID of its source and id. The receiver adds headers whose names begin with "origin", such as
-// "origin" and "origintime" for the event's source and time; docs/receiving.md lists them. A key or
+// "origin" and "origintime" for the event's source and time; docs/consume/receiving.md lists them. A key or
 // header that an outbox cannot hold is percent-encoded, and a long key ends in its hash.
 //
 // Anything else is stored as it came, without a key, under the type "outbox.undecodable". The relay
@@ -36,7 +36,7 @@
 //
 // The sources of Kafka, NATS and Redis keep their position in the transaction that stores their messages. If the database
 // loses commits, they read those messages again. With any other source, and with direct delivery, a running receiver
-// reports a loss that names the time span. See docs/failover.md.
+// reports a loss that names the time span. See docs/consume/failover.md.
 //
 // # Privileges
 //

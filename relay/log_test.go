@@ -45,7 +45,7 @@ func TestLog(t *testing.T) {
 		}},
 		{relay.WrongHash{Message: m, Stored: 42}, slog.LevelWarn, map[string]any{
 			"id": m.ID.String(), "topic": "orders", "type": "order.placed", "stored_hash": nil,
-			"remedy": "fix the producer's hash as docs/producers.md says",
+			"remedy": "fix the producer's hash as docs/produce/other-languages.md says",
 		}},
 		{relay.Died{Message: m, Err: relay.Permanent(other)}, slog.LevelError, map[string]any{"msg": "message is dead", "kind": "permanent"}},
 		{relay.Erred{Op: "poll", Err: pool.ErrFull}, slog.LevelWarn, map[string]any{"msg": "the pool had no free connection", "op": "poll"}},

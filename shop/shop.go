@@ -4,7 +4,7 @@
 // Each outbox has an ordinary relay, which runs only while there is work. One session for
 // each server watches the idle outboxes. Busy ones take turns on the server's connections.
 // An outbox that is locked, broken or unreachable is set aside and tried again. If several
-// entries lead to one outbox, only one serves it. See docs/shop.md and docs/shop-reference.md.
+// entries lead to one outbox, only one serves it. See docs/deliver/shop.md and docs/reference/shop.md.
 package shop
 
 // Where to change what:

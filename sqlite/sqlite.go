@@ -35,7 +35,7 @@
 // key. Insert a delayed message into outbox_parked instead, with available_at set.
 package sqlite
 
-// The engines share their file names; docs/writing-an-engine.md lists them. Start with these:
+// The engines share their file names; docs/internals/writing-an-engine.md lists them. Start with these:
 //
 //   - queries.go holds the statements, and columns.go a message's columns.
 //   - sql.go describes the SQL for the shared code that searches, repairs and moves.
@@ -57,7 +57,7 @@ var _ dialect.Dialect = Dialect{}
 
 // defaultLanes equals a relay's default number of workers. With one writer, more lanes only add cost: rows are stored
 // by seq, so a batch rewrites pages that mostly hold other lanes' rows. Draining 16 lanes is two to three times slower
-// (docs/decisions.md, 10).
+// (docs/internals/decisions.md, 10).
 const defaultLanes = 4
 
 // New returns the SQLite dialect.

@@ -53,7 +53,7 @@ func (s *store) transaction(ctx context.Context, db dialect.DB, f func(tx *sql.T
 }
 
 // attemptTimeout is how long one attempt waits for the write lock. SQLite backs off from 1 ms to
-// 100 ms, so a long waiter rarely wins against busy writers (docs/decisions.md, 21).
+// 100 ms, so a long waiter rarely wins against busy writers (docs/internals/decisions.md, 21).
 const attemptTimeout = 50 * time.Millisecond
 
 // begin starts a write transaction. It waits up to the connection's busy_timeout, which it

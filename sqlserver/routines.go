@@ -141,7 +141,7 @@ func (s *store) alterRoutines(ctx context.Context, db dialect.DB, do func(*sql.T
 
 func routineRemedy(err error) string {
 	if _, ok := reported(err, 448); ok { // invalid collation
-		return "they need the UTF-8 collations of SQL Server 2019: upgrade the server, or use the INSERT in docs/producers.md"
+		return "they need the UTF-8 collations of SQL Server 2019: upgrade the server, or use the INSERT in docs/produce/other-languages.md"
 	}
 	// Error 2714 is a name that exists, and 3701 an object that cannot be altered.
 	if _, ok := reported(err, 2714, 3701); ok || isDenied(err) {

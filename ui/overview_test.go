@@ -76,7 +76,7 @@ func TestPagesWarnOfAWrongHash(t *testing.T) {
 	id := uitest.Put(t, box, outbox.Message{Topic: "<orders>", Key: "k", Type: "x"})[0]
 	execute(t, box, "UPDATE outbox SET lane = 0, key_hash = 0")
 	uitest.Drain(t, box, func(relay.Message) error { return nil })
-	want := []string{"Warning: a relay found a wrong key_hash", id.String(), "&lt;orders&gt;", "docs/producers.md"}
+	want := []string{"Warning: a relay found a wrong key_hash", id.String(), "&lt;orders&gt;", "docs/produce/other-languages.md"}
 	c := client{T: t, page: uitest.NewPage(t, box, ui.Config{})}
 	c.sees(c.get("/"), append(want, "No relay sends")...)
 	c.page = uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: box})

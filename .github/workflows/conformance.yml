@@ -1,5 +1,5 @@
 # Runs `outbox conformance` on servers that .ci/long cannot install. Once one passes, update the
-# README and docs/engines.md or docs/distributed.md.
+# README and docs/reference/engines/README.md or docs/reference/engines/distributed.md.
 #
 # When timeout stops the command, it still writes a partial report.
 name: conformance
@@ -80,7 +80,7 @@ jobs:
         run: |
           docker run --detach --name server --publish 127.0.0.1:1521:1521 --env ORACLE_PASSWORD=Conformance1 ${{ matrix.image }}
           until [[ $(docker logs server) == *'DATABASE IS READY TO USE!'* ]]; do sleep 2; done
-      # docs/conformance.md explains the two views and --parallel.
+      # docs/switch/conformance.md explains the two views and --parallel.
       - name: create a user
         run: |
           docker exec --interactive server sqlplus -L -S / as sysdba <<'SQL'

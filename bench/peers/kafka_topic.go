@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
-// topicPartitions is the number of partitions in the example of docs/publishers/kafka.md.
+// topicPartitions is the number of partitions in the example of docs/deliver/brokers/kafka.md.
 const topicPartitions = 12
 
 // A topic is a trial's own Kafka topic, with a consumer.

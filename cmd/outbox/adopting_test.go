@@ -16,12 +16,12 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
-// importSection returns an engine's section of docs/adopting.md.
+// importSection returns an engine's section of docs/switch/adopting.md.
 func importSection(t *testing.T, heading string) string {
 	t.Helper()
-	_, rest, found := strings.Cut(cmdtest.ReadFile(t, filepath.Join("..", "..", "docs", "adopting.md")), "\n### "+heading+"\n")
+	_, rest, found := strings.Cut(cmdtest.ReadFile(t, filepath.Join("..", "..", "docs", "switch", "adopting.md")), "\n### "+heading+"\n")
 	if !found {
-		t.Fatalf("docs/adopting.md has no section %s", heading)
+		t.Fatalf("docs/switch/adopting.md has no section %s", heading)
 	}
 	return regexp.MustCompile(`(?m)^##`).Split(rest, 2)[0]
 }
@@ -34,7 +34,7 @@ func importQueries(t *testing.T, heading string) []string {
 		all = append(all, m[1])
 	}
 	if len(all) != 2 {
-		t.Fatalf("docs/adopting.md has %d queries in the section %s, want 2", len(all), heading)
+		t.Fatalf("docs/switch/adopting.md has %d queries in the section %s, want 2", len(all), heading)
 	}
 	return []string{all[0], all[1] + "\n" + all[0]}
 }
@@ -60,7 +60,7 @@ func linesOf(t *testing.T, db *sql.DB, statement string) (lines []string) {
 	return lines
 }
 
-// TestImport imports both layouts as docs/adopting.md says, with an interruption and a
+// TestImport imports both layouts as docs/switch/adopting.md says, with an interruption and a
 // relay in between.
 func TestImport(t *testing.T) {
 	everyDatabase(t, func(t *testing.T, engine string, s *cmdtest.Shell, db *sql.DB) {
@@ -149,7 +149,7 @@ func TestImportNumbers(t *testing.T) {
 		if engine != "SQLite" {
 			line := byteLine.FindStringSubmatch(importSection(t, engine))
 			if line == nil {
-				t.Fatal("docs/adopting.md has no line for importing a binary body")
+				t.Fatal("docs/switch/adopting.md has no line for importing a binary body")
 			}
 			statement = regexp.MustCompile(`(?m)^    'data_base64'.*$`).ReplaceAllLiteralString(statement, line[1])
 		}

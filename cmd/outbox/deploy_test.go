@@ -174,7 +174,7 @@ func after(t *testing.T, args []string, name string) string {
 
 func TestKubernetes(t *testing.T) {
 	secrets := kubernetes(t, "secrets.example.yaml")
-	known := deployed(t, "..", "docs", "cli.md") + deployed(t, "..", "docs", "publishers", "nats.md")
+	known := deployed(t, "..", "docs", "reference", "cli.md") + deployed(t, "..", "docs", "deliver", "brokers", "nats.md")
 	for name, s := range secrets {
 		if s.APIVersion != "v1" || s.Type != "Opaque" {
 			t.Errorf("secret %s has the API version %s and the type %s, want v1 and Opaque", name, s.APIVersion, s.Type)
@@ -304,7 +304,7 @@ func TestRelease(t *testing.T) {
 		t.Error("the tag latest must move when a release is published, and not before")
 	}
 	version := regexp.MustCompile(`version: "~> v(2\.\d+)"`).FindStringSubmatch(workflow)
-	if version == nil || !strings.Contains(config, version[1]) || !strings.Contains(deployed(t, "..", "docs", "install.md"), version[1]) {
+	if version == nil || !strings.Contains(config, version[1]) || !strings.Contains(deployed(t, "..", "docs", "start", "install.md"), version[1]) {
 		t.Errorf("the workflow's GoReleaser %q is not the one that the configuration and the docs state", version)
 	}
 }

@@ -37,12 +37,12 @@ func TestWrongHashIsReported(t *testing.T) {
 
 			insertWrong(s, hash)
 			s.EnqueueKeys("orders", 2, customer)
-			out := s.Says(cli.ExitOK, relay, "WARN", "wrong key_hash", "id="+wrongID, "topic=invoices", "type=invoice.sent", "docs/producers.md", "published=3")
+			out := s.Says(cli.ExitOK, relay, "WARN", "wrong key_hash", "id="+wrongID, "topic=invoices", "type=invoice.sent", "docs/produce/other-languages.md", "published=3")
 
 			// The relay has ended. Later messages do not hide the wrong one.
 			s.EnqueueKeys("orders", 20, customer)
 			s.Says(cli.ExitOK, relay)
-			out += s.Says(cli.ExitOK, "status", "relays 0", "WARNING a relay found a wrong key_hash", wrongID+` of topic "invoices"`, "docs/producers.md")
+			out += s.Says(cli.ExitOK, "status", "relays 0", "WARNING a relay found a wrong key_hash", wrongID+` of topic "invoices"`, "docs/produce/other-languages.md")
 			out += s.Says(cli.ExitOK, "status --json", `"warnings": [ "a relay found a wrong key_hash`, `"problems": []`, `"relays": []`)
 			hides(t, out, customer)
 			s.Says(cli.ExitOK, "health", "healthy")

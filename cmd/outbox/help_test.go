@@ -24,7 +24,7 @@ func TestHelp(t *testing.T) {
 	shows(t, overview, "OUTBOX_DSN", "Exit codes:", "postgres://", "sqlite:", "oracle://")
 	environment := s.OK("", "help", "environment")
 	fitsTerminal(t, overview+environment)
-	shows(t, environment, regexp.MustCompile(`OUTBOX_[A-Z_]+`).FindAllString(cmdtest.ReadFile(t, "../../docs/cli.md"), -1)...)
+	shows(t, environment, regexp.MustCompile(`OUTBOX_[A-Z_]+`).FindAllString(cmdtest.ReadFile(t, "../../docs/reference/cli.md"), -1)...)
 	for _, c := range program.All() {
 		shows(t, overview, "\n  "+c.Name+" ")
 		text := s.OK("", c.Name, "--help")

@@ -211,13 +211,13 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// TestManualHasEverything checks that docs/cli.md covers all commands and flags.
+// TestManualHasEverything checks that docs/reference/cli.md covers all commands and flags.
 func TestManualHasEverything(t *testing.T) {
-	manual := cmdtest.ReadFile(t, filepath.Join("..", "..", "docs", "cli.md"))
+	manual := cmdtest.ReadFile(t, filepath.Join("..", "..", "docs", "reference", "cli.md"))
 	s := cmdtest.With(t, nil)
 	for _, c := range program.All() {
 		if !strings.Contains(manual, "| `"+c.Name+"` |") {
-			t.Errorf("docs/cli.md lacks the command %s", c.Name)
+			t.Errorf("docs/reference/cli.md lacks the command %s", c.Name)
 		}
 		if c.Name == "conformance" || c.Name == "bench" || c.Name == "demo" {
 			continue // the manual refers the reader to --help
@@ -229,7 +229,7 @@ func TestManualHasEverything(t *testing.T) {
 			}
 			name, _, _ = strings.Cut(strings.TrimSpace(name), " ")
 			if !strings.Contains(manual, "`--"+name+"`") {
-				t.Errorf("docs/cli.md lacks the flag --%s of %s", name, c.Name)
+				t.Errorf("docs/reference/cli.md lacks the flag --%s of %s", name, c.Name)
 			}
 		}
 	}

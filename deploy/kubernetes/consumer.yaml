@@ -48,7 +48,7 @@ spec:
               containerPort: 8080
           # The service answers with Consumer.Ready. A wrong login at the broker does not end
           # the process. It keeps the pod unready, so a rollout keeps the old pods.
-          # If the service also takes requests, make this a startupProbe, as in docs/kubernetes.md.
+          # If the service also takes requests, make this a startupProbe, as in docs/operate/kubernetes.md.
           # Never use it for liveness: a restart cures no outage.
           readinessProbe:
             httpGet:
@@ -63,7 +63,7 @@ spec:
             limits:
               memory: 1024Mi
           # Go does not see the container's memory limit. These sizes hold for payloads of 1 MiB
-          # with the default settings; see docs/sizing.md.
+          # with the default settings; see docs/operate/sizing.md.
           env:
             - name: GOMEMLIMIT
               value: 320MiB

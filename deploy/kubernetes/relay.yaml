@@ -74,7 +74,7 @@ spec:
             limits:
               memory: 512Mi
           # Go does not see the container's memory limit. These sizes hold for payloads of 1 MiB
-          # with the default settings; see docs/sizing.md.
+          # with the default settings; see docs/operate/sizing.md.
           env:
             - name: GOMEMLIMIT
               value: 320MiB

@@ -1,3 +1,3 @@
 // Package codecs shows two kinds of outbox.Codec to copy into a service: [Protobuf], and [Avro] with a
-// schema registry. docs/codecs.md explains them.
+// schema registry. docs/produce/codecs.md explains them.
 package codecs

@@ -1,5 +1,5 @@
 // Package engine is an example of a third-party dialect, in its own module, following
-// docs/writing-an-engine.md. It runs on SQLite through github.com/ncruces/go-sqlite3.
+// docs/internals/writing-an-engine.md. It runs on SQLite through github.com/ncruces/go-sqlite3.
 //
 // SQLite has one writer at a time. Every write transaction here uses BEGIN IMMEDIATE,
 // so it in effect locks all rows and sees their newest versions. A server with row

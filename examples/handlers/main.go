@@ -1,4 +1,4 @@
-// Command handlers is the billing service of docs/handlers.md. It takes orders from NATS, and
+// Command handlers is the billing service of docs/consume/handlers.md. It takes orders from NATS, and
 // works on PostgreSQL with a pool of pgx. It serves /readyz on port 8080, or at the address in HTTP.
 //
 //	DSN='postgres://localhost/billing?pool_max_conns=20' NATS=nats://localhost:4222 go run ./examples/handlers

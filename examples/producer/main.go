@@ -1,4 +1,4 @@
-// Command producer holds the code of docs/producing.md. It takes an order from placing to delivery, in
+// Command producer holds the code of docs/produce/producing.md. It takes an order from placing to delivery, in
 // one trace, and prints the events. Its database is producer.db in the current folder.
 //
 //	go run ./examples/producer

@@ -1,5 +1,5 @@
 // Command publisher is the outline of a relay for a broker that has no publisher yet. Supply
-// the broker's client to run it. See docs/writing-a-publisher.md.
+// the broker's client to run it. See docs/internals/writing-a-publisher.md.
 package main
 
 import (

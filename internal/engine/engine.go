@@ -4,7 +4,7 @@
 // defaults.go holds the defaults. One that cannot do the job returns [ErrLacks]. An engine without a feature is much like
 // a schema without its table, so [Engine.Absent] recognizes both.
 //
-// To add an interface, declare it in package optional, give [Engine] a field, resolve it in New, and list it in docs/writing-an-engine.md.
+// To add an interface, declare it in package optional, give [Engine] a field, resolve it in New, and list it in docs/internals/writing-an-engine.md.
 package engine
 
 import (

@@ -28,7 +28,7 @@ func Resembles(table string, columns []string) bool {
 	return !slices.ContainsFunc(marks[table], func(mark string) bool { return !slices.Contains(columns, mark) })
 }
 
-const otherNames = ": choose other names with --prefix or Config.Prefix, and see docs/adopting.md to take over from a table of your own"
+const otherNames = ": choose other names with --prefix or Config.Prefix, and see docs/switch/adopting.md to take over from a table of your own"
 
 // NotOurs describes tables or views that have the outbox's names but not its columns.
 func NotOurs(names ...string) string {

@@ -22,7 +22,7 @@ import (
 )
 
 // TestDebeziumFindsItsColumns reads the logical stream with the publication and configuration
-// of docs/debezium.md, and builds records as Debezium's outbox event router would. Package
+// of docs/deliver/debezium.md, and builds records as Debezium's outbox event router would. Package
 // kafka must decode them to the enqueued messages. test/debezium runs Debezium itself.
 func TestDebeziumFindsItsColumns(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
@@ -86,7 +86,7 @@ func TestDebeziumFindsItsColumns(t *testing.T) {
 		}
 		f.Is("revision", header(route(t, config, changes[0].columns), "ce_revision"), 7)
 
-		// Check the table of log entries in docs/debezium.md.
+		// Check the table of log entries in docs/deliver/debezium.md.
 		var seen []string
 		for _, c := range log.read(everything) {
 			seen = append(seen, c.op+" "+c.table)
@@ -103,7 +103,7 @@ func TestDebeziumFindsItsColumns(t *testing.T) {
 // debezium reads the publication and the connector's configuration from the document.
 func debezium(t *testing.T) (publication string, config map[string]string) {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/debezium.md")
+	text, err := os.ReadFile("../../docs/deliver/debezium.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,15 +112,15 @@ func debezium(t *testing.T) (publication string, config map[string]string) {
 	block := func(language string) string {
 		m := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(section)
 		if m == nil {
-			t.Fatalf("docs/debezium.md has no block of %s for PostgreSQL", language)
+			t.Fatalf("docs/deliver/debezium.md has no block of %s for PostgreSQL", language)
 		}
 		return m[1]
 	}
 	if !ok || !end {
-		t.Fatal("docs/debezium.md has no section on PostgreSQL")
+		t.Fatal("docs/deliver/debezium.md has no section on PostgreSQL")
 	}
 	if err := json.Unmarshal([]byte(block("json")), &config); err != nil {
-		t.Fatalf("docs/debezium.md: the configuration: %v", err)
+		t.Fatalf("docs/deliver/debezium.md: the configuration: %v", err)
 	}
 	if config["publication.name"] != "outbox_debezium" || config["plugin.name"] != "pgoutput" {
 		t.Errorf("the connector reads %s through %s, want outbox_debezium through pgoutput", config["publication.name"], config["plugin.name"])

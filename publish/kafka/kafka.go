@@ -73,7 +73,7 @@
 // Each partition is read in order from its position, which the consumer's database stores together with the
 // records. The source commits the group's offset afterwards. So a partition's next owner may repeat records, but
 // skips none, and a database that loses commits gets their records again. If another program or a tool has moved
-// the group past a position, that partition waits for an operator; see docs/failover.md.
+// the group past a position, that partition waits for an operator; see docs/consume/failover.md.
 //
 // A key is in order as long as all
 // its records are in one partition of one topic. Instances share the partitions. Those of a stopped

@@ -54,7 +54,7 @@
 //
 // The consumer's database holds each stream's position. If the group gets ahead of it, as after a failover or
 // a restore of the database, the source reads those entries again. If another program has moved the group, the stream waits
-// for an operator; see docs/failover.md. To tell streams of one name apart, the source adds the
+// for an operator; see docs/consume/failover.md. To tell streams of one name apart, the source adds the
 // group ~outbox-stream-id to each. Nobody reads that group.
 //
 // The source deletes no entries. Trim the streams yourself, and keep what a restore of the database

@@ -12,7 +12,7 @@
 // # The SDK's configuration
 //
 // [New] takes the region, the credentials and any BaseEndpoint from an [aws.Config], and turns off its retries.
-// It does not connect. docs/publishers/sns.md lists the rights.
+// It does not connect. docs/deliver/brokers/sns.md lists the rights.
 package sns
 
 import (

@@ -23,7 +23,7 @@
 // # The SDK's configuration
 //
 // The constructors take the region, the credentials and any BaseEndpoint from an [aws.Config], and turn off its retries.
-// They do not connect. docs/publishers/sqs.md lists the rights.
+// They do not connect. docs/deliver/brokers/sqs.md lists the rights.
 package sqs
 
 import (

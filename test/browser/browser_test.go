@@ -371,7 +371,7 @@ func (b *browser) screenshot(file, scheme, path string, width, height int64, sca
 	if len(png) > 150_000 {
 		b.Errorf("%s has %d bytes, want at most 150,000", file, len(png))
 	}
-	if err := os.WriteFile(filepath.Join("..", "..", "docs", file), bytes.Clone(png), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join("..", "..", "docs", "operate", "images", file), bytes.Clone(png), 0o644); err != nil {
 		b.Fatal(err)
 	}
 }

@@ -54,7 +54,7 @@ func TestCloudEventsForJava(t *testing.T) {
 	testSDK(t, java(t, "Events"), quirks{noEscapes: true, noVendorJSON: true})
 }
 
-// quirks are the ways in which an SDK departs from the specification. docs/events.md lists them.
+// quirks are the ways in which an SDK departs from the specification. docs/reference/events.md lists them.
 type quirks struct {
 	noEscapes    bool // its user must percent-encode and decode the attributes in HTTP headers
 	noVendorJSON bool // it refuses a structured event whose content type is like application/vnd.shop+json
@@ -82,7 +82,7 @@ func testSDK(t *testing.T, sdk program, has quirks) {
 			if has.noVendorJSON && mode == webhook.Structured {
 				i := slices.IndexFunc(sent, func(m relay.Message) bool { return strings.Contains(m.ContentType, "/vnd.") })
 				if _, err := sdk.with(t, requests[i:i+1]).try(t, "decode", "http"); !strings.Contains(fmt.Sprint(err), "content type is not a json") {
-					t.Errorf("got %v for %s, want the refusal that docs/events.md describes", err, sent[i].ContentType)
+					t.Errorf("got %v for %s, want the refusal that docs/reference/events.md describes", err, sent[i].ContentType)
 				}
 				sent, requests = slices.Delete(sent, i, i+1), slices.Delete(requests, i, i+1)
 			}
@@ -153,7 +153,7 @@ func (b broker) fetch(topic string, n int) (records []wire) {
 	return records
 }
 
-// expectEvents compares what an SDK decoded with what docs/events.md says of the messages.
+// expectEvents compares what an SDK decoded with what docs/reference/events.md says of the messages.
 func expectEvents(t *testing.T, events []event, sent []relay.Message) {
 	t.Helper()
 	if len(events) != len(sent) {

@@ -69,7 +69,7 @@ func token(expires time.Time) string {
 	return encode([]byte(`{"alg":"none"}`)) + "." + encode(fmt.Appendf(nil, `{"sub":"oauthbearer","exp":%d}`, expires.Unix())) + "."
 }
 
-// Each mechanism logs in. Each permission in docs/publishers/kafka.md is needed, the log names it while
+// Each mechanism logs in. Each permission in docs/deliver/brokers/kafka.md is needed, the log names it while
 // it is missing, and no other is needed. Neither a refused login nor a missing permission costs an attempt.
 func TestSecureKafka(t *testing.T) {
 	t.Parallel()

@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(containers.Main(m)) }
 
-// TestPage follows docs/debezium.md while producers commit and our consumer applies their messages.
+// TestPage follows docs/deliver/debezium.md while producers commit and our consumer applies their messages.
 func TestPage(t *testing.T) {
 	kafkatest.Script(t) // it may skip the test
 	ok(t, cmdtest.Build(t.TempDir()))

@@ -1,4 +1,4 @@
-// Package debezium runs docs/debezium.md with Debezium in Kafka Connect, on PostgreSQL and MySQL.
+// Package debezium runs docs/deliver/debezium.md with Debezium in Kafka Connect, on PostgreSQL and MySQL.
 //
 // It is a slow test. It needs Java, Maven and a database server, and starts Kafka itself:
 //

@@ -13,14 +13,14 @@ import (
 // root is the repository's folder.
 const root = "../.."
 
-// A page is docs/debezium.md, or a section of it.
+// A page is docs/deliver/debezium.md, or a section of it.
 type page struct {
 	t    *testing.T
 	text string
 }
 
 func readPage(t *testing.T) page {
-	text, err := os.ReadFile(root + "/docs/debezium.md")
+	text, err := os.ReadFile(root + "/docs/deliver/debezium.md")
 	ok(t, err)
 	return page{t, string(text)}
 }
@@ -30,7 +30,7 @@ func (p page) find(pattern string) string {
 	p.t.Helper()
 	match := regexp.MustCompile(pattern).FindStringSubmatch(p.text)
 	if match == nil {
-		p.t.Fatalf("docs/debezium.md has nothing that matches %s", pattern)
+		p.t.Fatalf("docs/deliver/debezium.md has nothing that matches %s", pattern)
 	}
 	return match[1]
 }

@@ -9,7 +9,7 @@ import (
 
 func TestManifestsLimitTheHeap(t *testing.T) {
 	const code = 64 // MiB of a process that GOMEMLIMIT does not count
-	page := cmdtest.ReadFile(t, "../../docs/sizing.md")
+	page := cmdtest.ReadFile(t, "../../docs/operate/sizing.md")
 	for _, file := range []string{"relay.yaml", "consumer.yaml"} {
 		t.Run(file, func(t *testing.T) {
 			c := readContainer(t, file)
@@ -22,7 +22,7 @@ func TestManifestsLimitTheHeap(t *testing.T) {
 			}
 			for _, size := range []string{heap, request, limit} {
 				if !strings.Contains(page, "`"+size+"`") {
-					t.Errorf("docs/sizing.md does not name %s", size)
+					t.Errorf("docs/operate/sizing.md does not name %s", size)
 				}
 			}
 		})

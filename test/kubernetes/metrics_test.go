@@ -33,7 +33,7 @@ tests:
 func TestDocumentedExpressions(t *testing.T) {
 	long.Slow(t, "runs promtool")
 	promtool := long.Program(t, "promtool")
-	page := cmdtest.ReadFile(t, "../../docs/autoscaling.md")
+	page := cmdtest.ReadFile(t, "../../docs/consume/autoscaling.md")
 	blocks := regexp.MustCompile("```promql([^`]*)").FindAllStringSubmatch(page, -1)
 	if len(blocks) != 2 {
 		t.Fatalf("the page has %d expressions, want 2", len(blocks))

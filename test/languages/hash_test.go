@@ -25,13 +25,13 @@ var laneCounts = []int{1, 4, 7, 8, 12}
 // documentedKeys returns the keys in the manual's table of test values.
 func documentedKeys(t *testing.T) (keys []string) {
 	row := regexp.MustCompile("(?m)^\\|[^|]+\\| (?:`([0-9a-f]+)` )?\\| -?[0-9]{15,} \\|")
-	for _, m := range row.FindAllStringSubmatch(cmdtest.ReadFile(t, "../../docs/producers.md"), -1) {
+	for _, m := range row.FindAllStringSubmatch(cmdtest.ReadFile(t, "../../docs/produce/other-languages.md"), -1) {
 		key, err := hex.DecodeString(m[1])
 		check(t, err)
 		keys = append(keys, string(key))
 	}
 	if len(keys) < 3 {
-		t.Fatalf("docs/producers.md has the test keys %q, want a table with each key's bytes in hex and its hash", keys)
+		t.Fatalf("docs/produce/other-languages.md has the test keys %q, want a table with each key's bytes in hex and its hash", keys)
 	}
 	return keys
 }

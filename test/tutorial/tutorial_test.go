@@ -1,6 +1,6 @@
 //go:build unix
 
-// Package tutorial_test follows docs/tutorial.md as a reader would.
+// Package tutorial_test follows docs/start/tutorial.md as a reader would.
 package tutorial_test
 
 import (
@@ -146,7 +146,7 @@ func install(t *testing.T, command string) {
 
 // blocks returns the page's code blocks in a language.
 func blocks(t *testing.T, language string) (all []string) {
-	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)\n```").FindAllStringSubmatch(read(t, root+"/docs/tutorial.md"), -1) {
+	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)\n```").FindAllStringSubmatch(read(t, root+"/docs/start/tutorial.md"), -1) {
 		all = append(all, m[1])
 	}
 	if all == nil {

@@ -4,7 +4,7 @@
 //		command.Main(command.Engine{Scheme: "acme", Dialect: acme.New(), Open: acme.Open})
 //	}
 //
-// The program has every command, engine and broker of cmd/outbox. See docs/writing-an-engine.md.
+// The program has every command, engine and broker of cmd/outbox. See docs/internals/writing-an-engine.md.
 package command
 
 import (

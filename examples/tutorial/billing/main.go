@@ -1,4 +1,4 @@
-// Command billing is the consumer of docs/tutorial.md. It adds each order to its customer's
+// Command billing is the consumer of docs/start/tutorial.md. It adds each order to its customer's
 // account in billing.db, once.
 //
 //	billing [-limit CENTS] NATS-URL

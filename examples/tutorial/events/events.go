@@ -1,4 +1,4 @@
-// Package events declares the message that the services of docs/tutorial.md share.
+// Package events declares the message that the services of docs/start/tutorial.md share.
 package events
 
 import "github.com/outbox-suite/outbox"

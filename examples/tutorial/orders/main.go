@@ -1,4 +1,4 @@
-// Command orders is the producer of docs/tutorial.md. It stores an order and its message in
+// Command orders is the producer of docs/start/tutorial.md. It stores an order and its message in
 // one transaction of orders.db, and never talks to the broker.
 //
 //	orders CUSTOMER CENTS

@@ -3,5 +3,5 @@
 //
 // [Measures] lists the measurements and [Run] takes them. A [Target] supplies the dialect and the
 // hand-written SQL, which package baseline has for some engines. Package trial holds the measures that
-// bench/peers takes too. See docs/performance.md for the method.
+// bench/peers takes too. See docs/reference/performance.md for the method.
 package bench

@@ -68,7 +68,7 @@ func Parse(script string, t dialect.Tables, expand func(string) string) (routine
 
 // HashRemedy says how to repair a producer that stores wrong hashes. It names the routine only if the engine has one.
 func HashRemedy(store *engine.Engine, prefix string) string {
-	const fix = "fix the producer's hash as docs/producers.md says"
+	const fix = "fix the producer's hash as docs/produce/other-languages.md says"
 	if _, ok := Of(store); ok {
 		return "enqueue with the routine " + prefix + "_enqueue, or " + fix
 	}

@@ -72,7 +72,7 @@ func TestGuideListsOptionalInterfaces(t *testing.T) {
 
 func engineGuide(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "docs", "writing-an-engine.md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs", "internals", "writing-an-engine.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/releases"
 )
 
-// services lists the services in the order in which they run, with the roles that docs/security.md gives them.
+// services lists the services in the order in which they run, with the roles that docs/operate/security.md gives them.
 var services = []struct{ name, roles string }{
 	{"producer", "producer"},
 	{"relay", "relay"},

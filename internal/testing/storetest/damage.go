@@ -133,7 +133,7 @@ func (s Schema) testNamesTaken(t *testing.T) {
 		f.Helper()
 		before := s.Catalog(f)
 		_, err := f.Store.Migrate(f.Context(), f.DB)
-		f.Says(err, says, "not ours", "--prefix", "docs/adopting.md")
+		f.Says(err, says, "not ours", "--prefix", "docs/switch/adopting.md")
 		f.Is("objects", s.Catalog(f), before)
 		f.Is("IsNotOurs", sqlstore.IsNotOurs(err.Error()), true)
 		found := f.Inspect()

@@ -73,7 +73,7 @@ func TestBackup(t *testing.T) {
 		in, err := original.Inspect(t.Context())
 		original.ok(err)
 		if strings.HasPrefix(in.Server, "MySQL 8.0.19") {
-			t.Log("done is not partitioned, because this server cannot restore its own dump of such a table: see docs/backups.md")
+			t.Log("done is not partitioned, because this server cannot restore its own dump of such a table: see docs/operate/backups.md")
 		} else if _, err := original.PartitionDone(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
 			original.ok(err)
 		}
@@ -101,10 +101,10 @@ func TestBackup(t *testing.T) {
 
 // TestBackupOfSchema4 follows the manual's instructions for restoring a dump with generated values.
 func TestBackupOfSchema4(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/backups.md")
+	manual, err := os.ReadFile("../../../docs/operate/backups.md")
 	command := regexp.MustCompile(`(?m)^    (LC_ALL=C sed .*) <dump.sql`).FindSubmatch(manual)
 	if command == nil {
-		t.Fatal("docs/backups.md has no sed command for dump.sql:", err)
+		t.Fatal("docs/operate/backups.md has no sed command for dump.sql:", err)
 	}
 	onEach(t, func(t *testing.T, e engine, server string) {
 		if e.name != "mysql" {

@@ -150,7 +150,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 		released.run(t, "", "resume", "--topic", "paused")
 		released.run(t, "", "pace", "--topic", "paced", "--off")
 	} else {
-		released.run(t, "", "requeue", "--state", "retry") // frees shelved messages; see docs/upgrading.md
+		released.run(t, "", "requeue", "--state", "retry") // frees shelved messages; see docs/operate/upgrading.md
 	}
 	released.run(t, "", "requeue", "--state", "dead")
 	released.run(t, "", "requeue", "--state", "scheduled")
@@ -290,7 +290,7 @@ func (l *load) produce(name string, by *work, enqueue func([]outbox.Message)) (s
 }
 
 // migrate runs today's migration. On MariaDB no released program starts meanwhile, because its check can
-// miss the indexes of a table under DDL; see docs/upgrading.md.
+// miss the indexes of a table under DDL; see docs/operate/upgrading.md.
 func (l *load) migrate(current *outbox.Outbox, e engine) error {
 	if e.name == "mariadb" {
 		l.starting.Lock()

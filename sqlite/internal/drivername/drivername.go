@@ -8,7 +8,7 @@
 //
 // Go initializes the first package, by import path, whose imports are initialized. This
 // path sorts between those of the two drivers, and the blank imports hold it back until
-// the other driver can run. The test is in test/sqlite. Decision 67 in docs/decisions.md
+// the other driver can run. The test is in test/sqlite. Decision 67 in docs/internals/decisions.md
 // lists the alternatives, and says when this package can go.
 package drivername
 

@@ -175,9 +175,9 @@ func (s shop) followsReadme() {
 	}
 }
 
-// bindsArguments runs the calls that docs/producers.md shows for Java.
+// bindsArguments runs the calls that docs/produce/other-languages.md shows for Java.
 func (s shop) bindsArguments() {
-	calls := regexp.MustCompile("(?s)```java\n(.*?)```").FindAllStringSubmatch(cmdtest.ReadFile(s.t, "../../../docs/producers.md"), -1)
+	calls := regexp.MustCompile("(?s)```java\n(.*?)```").FindAllStringSubmatch(cmdtest.ReadFile(s.t, "../../../docs/produce/other-languages.md"), -1)
 	if len(calls) != 2 {
 		s.t.Fatalf("producers.md has %d calls in Java, want one for PostgreSQL and one for MySQL", len(calls))
 	}

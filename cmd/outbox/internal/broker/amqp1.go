@@ -21,7 +21,7 @@ var amqp1Names = optionNames{
 	publisher:  "address duplicate_id missing_grace multicast plain_headers prefix properties",
 }
 
-// openAMQP1 returns an AMQP 1.0 publisher. docs/publishers/amqp1.md lists the options.
+// openAMQP1 returns an AMQP 1.0 publisher. docs/deliver/brokers/amqp1.md lists the options.
 func openAMQP1(b *brokerURL, source string) (relay.Publisher, error) {
 	path := b.parsePath(b.known(amqp1Names)...)
 	if path != "" {

@@ -24,7 +24,7 @@ var kafkaNames = optionNames{
 	source:     "group topics",
 }
 
-// openKafka returns a Kafka publisher. docs/publishers/kafka.md lists the options.
+// openKafka returns a Kafka publisher. docs/deliver/brokers/kafka.md lists the options.
 func openKafka(b *brokerURL, source string) (relay.Publisher, error) {
 	b.parse(b.known(kafkaNames)...)
 	cfg := kafka.Config{

@@ -27,7 +27,7 @@ var natsNames = optionNames{
 	source:     "durable stream subjects",
 }
 
-// openNATS returns a JetStream publisher. docs/publishers/nats.md lists the options.
+// openNATS returns a JetStream publisher. docs/deliver/brokers/nats.md lists the options.
 func openNATS(b *brokerURL, source string) (relay.Publisher, error) {
 	b.parse(b.known(natsNames)...)
 	prefix := b.options["prefix"]

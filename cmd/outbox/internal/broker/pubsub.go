@@ -22,7 +22,7 @@ var pubsubNames = optionNames{
 	source:     "subscription unordered",
 }
 
-// openPubSub returns a Pub/Sub publisher. docs/publishers/pubsub.md lists the options.
+// openPubSub returns a Pub/Sub publisher. docs/deliver/brokers/pubsub.md lists the options.
 func openPubSub(b *brokerURL, source string) (relay.Publisher, error) {
 	client, endpoint, project := pubsubProject(b)
 	cfg := pubsub.Config{Source: source, Topic: b.destination("topic"), PlainHeaders: b.list("plain_headers"), MissingGrace: b.duration("missing_grace"), Logger: b.log}

@@ -35,7 +35,7 @@ var rabbitNames = optionNames{
 	source:     "exchange queue routing_keys single_instance",
 }
 
-// openRabbitMQ returns a RabbitMQ publisher. docs/publishers/rabbitmq.md lists the options.
+// openRabbitMQ returns a RabbitMQ publisher. docs/deliver/brokers/rabbitmq.md lists the options.
 func openRabbitMQ(b *brokerURL, source string) (relay.Publisher, error) {
 	options := rabbitClient(b)
 	exchange, key := b.options["exchange"], b.destination("routing_key")

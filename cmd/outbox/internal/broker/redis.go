@@ -30,7 +30,7 @@ var redisNames = optionNames{
 	source:     "group streams",
 }
 
-// openRedis returns a Redis publisher. docs/publishers/redis.md lists the options.
+// openRedis returns a Redis publisher. docs/deliver/brokers/redis.md lists the options.
 func openRedis(b *brokerURL, source string) (relay.Publisher, error) {
 	path := b.parsePath(b.known(redisNames)...)
 	cfg := redis.Config{

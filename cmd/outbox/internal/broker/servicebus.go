@@ -36,7 +36,7 @@ const (
 	serviceBusScope = "https://servicebus.azure.net//.default"
 )
 
-// openServiceBus returns a publisher for Azure Service Bus. docs/publishers/amqp1.md lists the options.
+// openServiceBus returns a publisher for Azure Service Bus. docs/deliver/brokers/amqp1.md lists the options.
 func openServiceBus(b *brokerURL, source string) (relay.Publisher, error) {
 	b.parse(b.known(serviceBusNames)...)
 	cfg, options := amqp1Config(b, source), amqp.ConnOptions{TLSConfig: b.tls()}

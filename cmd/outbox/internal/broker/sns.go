@@ -14,7 +14,7 @@ accepted when SNS has taken it`},
 
 var snsNames = optionNames{connection: "ca cert key region tls", publisher: "fifo missing_grace plain_body plain_headers prefix topic"}
 
-// openSNS returns an SNS publisher. docs/publishers/sns.md lists the options.
+// openSNS returns an SNS publisher. docs/deliver/brokers/sns.md lists the options.
 func openSNS(b *brokerURL, source string) (relay.Publisher, error) {
 	account := b.parseAmazon(snsNames, "topic")
 	cfg := sns.Config{

@@ -23,7 +23,7 @@ var sqsNames = optionNames{
 	source:     "readers unordered unwrap visibility",
 }
 
-// openSQS returns an SQS publisher. docs/publishers/sqs.md lists the options.
+// openSQS returns an SQS publisher. docs/deliver/brokers/sqs.md lists the options.
 func openSQS(b *brokerURL, source string) (relay.Publisher, error) {
 	account := b.parseAmazon(sqsNames, "queue")
 	cfg := sqs.Config{

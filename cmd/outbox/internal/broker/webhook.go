@@ -32,7 +32,7 @@ var webhookNames = optionNames{
 }
 
 // openWebhook returns a webhook publisher. The query belongs to the endpoint, so options
-// follow a #, which is never sent. docs/publishers/webhook.md lists them.
+// follow a #, which is never sent. docs/deliver/brokers/webhook.md lists them.
 func openWebhook(b *brokerURL, source string) (relay.Publisher, error) {
 	url, query, _ := strings.Cut(b.scheme+":"+b.rest, "#")
 	b.parseOptions(query, b.known(webhookNames)...)

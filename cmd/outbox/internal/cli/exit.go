@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 )
 
-// These are the exit codes that `outbox help` and docs/cli.md document.
+// These are the exit codes that `outbox help` and docs/reference/cli.md document.
 const (
 	ExitOK           = 0
 	ExitFailed       = 1

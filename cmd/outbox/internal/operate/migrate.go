@@ -36,7 +36,7 @@ the database, and restores lost rows of the lane and meta tables.
 
 --partition-done day partitions the done table by UTC day and keeps its rows. Relays
 then drop whole days after the retention, which frees their space. See
-docs/retention.md for the requirements.
+docs/operate/retention.md for the requirements.
 
 --new-identity gives the outbox a new id. Run it on a copy or a restored backup that
 is used beside its original under the same names, or the two count as one outbox.` + scope.ChangeHelp,

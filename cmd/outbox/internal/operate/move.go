@@ -42,7 +42,7 @@ source again. A resumed move keeps its --name and --done. If the source is gone,
 
 The source refuses producers, unless you give --forward. Then the command carries their
 messages over until that time is up. A message enqueued directly on the target can
-overtake one that is not yet forwarded. See docs/porting.md.`,
+overtake one that is not yet forwarded. See docs/switch/porting.md.`,
 	Examples: `
   outbox move --from sqlite:orders.db --to sqlite:new.db --dry-run
   OUTBOX_TO_DSN=postgres://user@host/shop outbox move --done 72h --forward 30m`,
@@ -155,7 +155,7 @@ func (r *moveRun) run(ctx context.Context, p *cli.Process) error {
 // warnIfNotDurable warns if a crash of one side could undo the end of a move.
 func warnIfNotDurable(p *cli.Process, side string, in dialect.Inspection) {
 	if slices.ContainsFunc(in.Warnings, diagnose.IsNotDurable) {
-		p.Tell("warning: the %s's commits are not durable at once, so its crash can undo the move's last steps: see docs/engines.md#durability\n", side)
+		p.Tell("warning: the %s's commits are not durable at once, so its crash can undo the move's last steps: see docs/reference/engines/README.md#durability\n", side)
 	}
 }
 
@@ -163,7 +163,7 @@ func warnIfNotDurable(p *cli.Process, side string, in dialect.Inspection) {
 func tellAboutRoutines(ctx context.Context, p *cli.Process, from, to *outbox.Outbox) {
 	_, had := sqlroutine.Of(engine.Of(from))
 	if _, has := sqlroutine.Of(engine.Of(to)); had && !has {
-		p.Tell("note: %s has no routines: producers that call them need the function in docs/producers.md\n", to.Dialect().Name())
+		p.Tell("note: %s has no routines: producers that call them need the function in docs/produce/other-languages.md\n", to.Dialect().Name())
 	}
 	// The move has tried this already, and went on if it failed.
 	_, warning := sqlroutine.Install(ctx, engine.Of(to), to.DB())

@@ -82,7 +82,7 @@ table of done messages.`,
 }
 
 const atlasWarning = "`atlas migrate diff` will plan to drop these tables, because your models lack them. " +
-	"If you use it, keep them out of your migrations: see docs/embedding.md#tools-that-compare-schemas"
+	"If you use it, keep them out of your migrations: see docs/produce/embedding.md#tools-that-compare-schemas"
 
 // chosenStore returns the engine and the store that the flags and the environment describe.
 func chosenStore(p *cli.Process, t database.Target, name string) (e database.Engine, store *engine.Engine, err error) {
@@ -165,7 +165,7 @@ func printGrants(p *cli.Process, e database.Engine, store *engine.Engine, asJSON
 func printRoutines(p *cli.Process, e database.Engine, store *engine.Engine, tool string, asJSON bool) error {
 	routines, ok := sqlroutine.Of(store)
 	if !ok {
-		return cli.Usagef("%s has no routines: use the snippet in docs/producers.md", e.Name)
+		return cli.Usagef("%s has no routines: use the snippet in docs/produce/other-languages.md", e.Name)
 	}
 	return printScript(p, sqlroutine.Script(routines, tool), asJSON)
 }

@@ -66,7 +66,7 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 			return nil
 		})
 	}
-	fs.StringVar(&c.Publish, "publish", "", "the `URL` to publish to: a broker, http(s):, a DSN, stdout:, file: or discard:; docs/publishers.md has the options; default: OUTBOX_PUBLISH")
+	fs.StringVar(&c.Publish, "publish", "", "the `URL` to publish to: a broker, http(s):, a DSN, stdout:, file: or discard:; docs/deliver/publishers.md has the options; default: OUTBOX_PUBLISH")
 	fs.StringVar(&c.Source, "source", cloudevents.DefaultSource, "the `URI` reference that every CloudEvent has as its source")
 	fs.BoolVar(&c.Relay.UntilEmpty, "until-empty", false, "exit with 0 when nothing is ready or due; dead, held and future messages may remain")
 	duration(&c.Timeout, "timeout", "with --until-empty, give up after this `duration`, stop within --grace, and exit with 1; default: none")
@@ -87,7 +87,7 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 	duration(&c.Relay.PollMin, "poll-min", "the `duration` of the first wait after a poll that found nothing (default 25ms)")
 	duration(&c.Relay.PollMax, "poll-max", "the `duration` of the longest wait between polls (default 1s)")
 	fs.BoolVar(&c.Relay.Listen, "listen", false, "also wake up on the engine's notifications, if it has any, such as LISTEN/NOTIFY")
-	fs.BoolVar(&c.Tail, "tail", false, "also wake up on new messages in PostgreSQL's write-ahead log; see docs/tail.md")
+	fs.BoolVar(&c.Tail, "tail", false, "also wake up on new messages in PostgreSQL's write-ahead log; see docs/deliver/tail.md")
 	duration(&c.Relay.PublishTimeout, "publish-timeout", "the longest `duration` of one call of the publisher (default 10s)")
 	cli.NumberFlag(fs, &c.Relay.PublishConcurrency, "publish-concurrency", "the maximum `number` of concurrent publish calls per worker (default 32)")
 	cli.NumberFlag(fs, &c.Relay.PublishSize, "publish-size", "the maximum `number` of messages per publish call (default 500, webhooks 1)")

@@ -30,7 +30,7 @@ with retries and dead letters. Any number of receivers may run. --from takes the
 URLs:
 
 ` + broker.SourceForms() + `
-Options for TLS and logins are those of --publish; see docs/publishers.md. The group,
+Options for TLS and logins are those of --publish; see docs/deliver/publishers.md. The group,
 durable or queue is named after the consumer. A new one starts at the oldest message.
 One that exists goes on where it is, even with a new database or --start. Give
 each consumer its own --prefix or --name, or they would split the messages. You

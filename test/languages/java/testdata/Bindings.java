@@ -1,7 +1,7 @@
 import java.sql.DriverManager;
 import java.sql.SQLException;
 
-/** Enqueues one message with the call of docs/producers.md, and one with every byte and no key. */
+/** Enqueues one message with the call of docs/produce/other-languages.md, and one with every byte and no key. */
 public class Bindings {
     public static void main(String[] args) throws SQLException {
         String url = System.getenv("JDBC_URL");
