@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -11,17 +12,17 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// Each paragraph of Go on these pages is quoted from code that is compiled and tested.
+// goFrom names the files that a page quotes, by patterns from the top of the repository.
+var goFrom = regexp.MustCompile(`<!-- Go from: (.*) -->`)
+
+// If a page names its sources, each paragraph of its Go is quoted from them.
 func TestPagesQuoteTestedCode(t *testing.T) {
-	for page, patterns := range map[string][]string{
-		"../README.md":  {"../examples/quickstart/main.go"},
-		"produce/producing.md":  {"../examples/producer/*.go"},
-		"produce/embedding.md":  {"embedding_test.go", "../examples/embedding/orders.go", "../examples/embedding/pools.go"},
-		"deliver/middleware.md": {"../relay/example_wrap_test.go", "../receive/wrap_test.go"},
-		"consume/handlers.md":   {"../examples/handlers/*.go"},
-		"operate/kubernetes.md": {"../examples/handlers/ready.go"},
-		"produce/codecs.md":     {"../examples/codecs/*.go"},
-	} {
+	for _, page := range append(files(t, ".", ".md"), "../README.md") {
+		from := goFrom.FindStringSubmatch(document(t, page))
+		if from == nil {
+			continue
+		}
+		patterns := strings.Fields(from[1])
 		tested := oneLine(sources(t, patterns))
 		quotes := slices.DeleteFunc(blocks(document(t, page), "go"), isProgram)
 		if len(quotes) == 0 {
@@ -40,7 +41,7 @@ func sources(t *testing.T, patterns []string) string {
 	t.Helper()
 	var text strings.Builder
 	for _, pattern := range patterns {
-		files, err := filepath.Glob(pattern)
+		files, err := filepath.Glob("../" + pattern)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,17 +59,21 @@ func isProgram(code string) bool { return strings.HasPrefix(code, "package main\
 // The manual's programs compile. Among the slow tests they also pass vet, which first has to
 // analyze every dependency.
 func TestDocumentedProgramsCompile(t *testing.T) {
-	for _, page := range []string{"produce/producing.md", "consume/consumers.md"} {
-		t.Run(page, func(t *testing.T) { compileProgram(t, page) })
+	programs := 0
+	for _, page := range files(t, ".", ".md") {
+		for _, code := range blocks(document(t, page), "go") {
+			if isProgram(code) {
+				programs++
+				t.Run(page, func(t *testing.T) { compileProgram(t, code) })
+			}
+		}
+	}
+	if programs == 0 {
+		t.Error("the manual has no program")
 	}
 }
 
-func compileProgram(t *testing.T, page string) {
-	all := blocks(document(t, page), "go")
-	program := slices.IndexFunc(all, isProgram)
-	if program < 0 {
-		t.Fatalf("%s has no program", page)
-	}
+func compileProgram(t *testing.T, code string) {
 	// Stay inside the module so imports resolve. The go command ignores the _ prefix.
 	dir, err := os.MkdirTemp(".", "_program") //nolint:usetesting // see above
 	if err != nil {
@@ -76,7 +81,7 @@ func compileProgram(t *testing.T, page string) {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	file := filepath.Join(dir, "main.go")
-	if err := os.WriteFile(file, []byte(all[program]), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(code), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	args := []string{"list", "-export", file} // compiles without linking
