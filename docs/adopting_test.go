@@ -42,8 +42,8 @@ func TestSnapshots(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if code := blocks(document(t, "switch/adopting.md"), "go"); len(code) != 1 || !strings.Contains(string(source), "\n"+code[0]+"\n") {
-		t.Errorf("the function in adopting.md is not the one that is tested: %q", code)
+	if code := blocks(document(t, "switch/backfill.md"), "go"); len(code) != 1 || !strings.Contains(string(source), "\n"+code[0]+"\n") {
+		t.Errorf("the function in backfill.md is not the one that is tested: %q", code)
 	}
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect) {
 		if d.Name() == "mysql" {
