@@ -42,15 +42,15 @@ var capabilities = map[string][]func(dialect.Dialect) bool{
 	"failover check within the insert":   {has[optional.VerifyingRecorder]},
 	"wake-ups across processes":          {has[dialect.Waker], has[dialect.Listener]},
 	"managed partitions":                 {has[dialect.Partitioner]},
-	"floors":                             {has[dialect.Sweeper]},
-	"rounds":                             {has[dialect.Rounder]},
-	"tail": {func(d dialect.Dialect) bool {
+	"skipping deleted rows":              {has[dialect.Sweeper]},
+	"combined round trips":               {has[dialect.Rounder]},
+	"log tail": {func(d dialect.Dialect) bool {
 		_, err := os.Stat("../" + d.Name() + "/tail")
 		return err == nil
 	}},
 }
 
-// The first table of engines.md agrees with the code, and names each engine that lacks a capability in the reason.
+// The first table of engines/README.md agrees with the code, and names each engine that lacks a capability in the reason.
 func TestCapabilities(t *testing.T) {
 	engines := map[string]dialect.Dialect{
 		"PostgreSQL": postgres.New(), "MySQL": mysql.New(), "SQL Server": sqlserver.New(), "Oracle": oracle.New(), "SQLite": sqlite.New(),

@@ -19,7 +19,7 @@
 //
 // A message too large for max_allowed_packet is refused before it is sent. The binary log
 // must not use STATEMENT format, which the servers refuse at READ COMMITTED. Multi-primary
-// clusters have rules of their own; see docs/reference/engines/README.md. TiDB and sharded Vitess are refused;
+// clusters have rules of their own; see docs/reference/engines/mysql.md. TiDB and sharded Vitess are refused;
 // see docs/reference/engines/distributed.md.
 //
 // The seq column is AUTO_INCREMENT, which rises within and across inserts in every

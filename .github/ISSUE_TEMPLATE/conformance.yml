@@ -20,4 +20,4 @@ body:
     id: checklist
     attributes:
       label: Checklist
-      description: For SQL Server and Oracle, which points of the checklist in docs/reference/engines/README.md did you try?
+      description: For SQL Server and Oracle, which points of the checklist in docs/reference/tested.md did you try?

@@ -1,5 +1,5 @@
 # Runs `outbox conformance` on servers that .ci/long cannot install. Once one passes, update the
-# README and docs/reference/engines/README.md or docs/reference/engines/distributed.md.
+# README and docs/reference/tested.md or docs/reference/engines/distributed.md.
 #
 # When timeout stops the command, it still writes a partial report.
 name: conformance

@@ -87,7 +87,7 @@ func TestRoutinesBehindWrapper(t *testing.T) {
 	})
 }
 
-// TestDeferredTriggerKeepsLastval checks the advice in docs/reference/engines/README.md.
+// TestDeferredTriggerKeepsLastval checks the advice in docs/reference/engines/postgresql.md.
 func TestDeferredTriggerKeepsLastval(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) {
 		routinetest.Install(&f.Fixture)

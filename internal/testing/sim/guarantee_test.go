@@ -60,7 +60,7 @@ var guarantee = [...]struct {
 	paused: {"other retries of its class keep failing", "20 × `BreakerMax` + 3 × the outage's length", func(s *situation) time.Duration {
 		return 20*s.BreakerMax + 3*s.outage
 	}},
-	ownClass: {"messages of its class, of a quick topic or of a [mix of types](../internals/scheduling.md#backlogs) are ahead of it", "lanes × the messages ahead in its lane × the time of their call", func(s *situation) time.Duration {
+	ownClass: {"messages of its class, of a quick topic or of a [mix of types](scheduling.md#backlogs) are ahead of it", "lanes × the messages ahead in its lane × the time of their call", func(s *situation) time.Duration {
 		return times(s.lanes*s.ahead, s.call)
 	}},
 	otherLanes: {"other lanes have a backlog", "(`Turn` + two polls) × lanes / `Workers`", func(s *situation) time.Duration {
@@ -69,7 +69,7 @@ var guarantee = [...]struct {
 	noRoom: {"messages of slow classes fill its lane's window", "1 s + one call, for each window ahead", func(s *situation) time.Duration {
 		return times(s.windows+1, time.Second+s.anyCall)
 	}},
-	behindBulk: {"another type's [backlog](../internals/scheduling.md#backlogs) is ahead of it, in a consumer", "1 s + one call + 0.1 s for each window ahead", func(s *situation) time.Duration {
+	behindBulk: {"another type's [backlog](scheduling.md#backlogs) is ahead of it, in a consumer", "1 s + one call + 0.1 s for each window ahead", func(s *situation) time.Duration {
 		return time.Second + s.anyCall + times(s.windows, 100*ms)
 	}},
 	noCall: {"all the relay's calls are in use", "one call", func(s *situation) time.Duration { return s.anyCall }},
@@ -80,16 +80,16 @@ var guarantee = [...]struct {
 		return s.Turn + 5*s.poll() + s.anyCall
 	}},
 	crashed: {"the relay that owns its lane has died", "`Lease`", func(s *situation) time.Duration { return s.Lease }},
-	suspect: {"[suspects](../internals/scheduling.md#crashes) of a crash are tried first", "2 × `Turn` + one call, for each suspect", func(s *situation) time.Duration { return 2*s.Turn + s.anyCall }},
+	suspect: {"[suspects](scheduling.md#crashes) of a crash are tried first", "2 × `Turn` + one call, for each suspect", func(s *situation) time.Duration { return 2*s.Turn + s.anyCall }},
 }
 
 // The manual has exactly these rows, and its figures are those of the default settings.
 func TestBoundsAreTheGuarantees(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/reference/guarantees.md")
+	manual, err := os.ReadFile("../../../docs/internals/progress.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, text, _ := strings.Cut(string(manual), "## 9. Progress\n")
+	_, text, _ := strings.Cut(string(manual), "## The bounds\n")
 	text, _, _ = strings.Cut(text, "\n## ")
 	r, err := relay.New(newWorld(t, 0).box, relay.PublisherFunc(nil), relay.Config{})
 	if err != nil {
@@ -102,10 +102,10 @@ func TestBoundsAreTheGuarantees(t *testing.T) {
 			figure = fmt.Sprint(wait.Seconds())
 		}
 		if line := fmt.Sprintf("\n%s | %s | %s\n", row.when, row.text, figure); !strings.Contains(text, line) {
-			t.Errorf("guarantee 9 lacks the row %q", line)
+			t.Errorf("progress.md lacks the row %q", line)
 		}
 	}
 	if rows := strings.Count(text, " | ")/2 - 1; rows != len(guarantee) {
-		t.Errorf("guarantee 9 has %d rows, and the simulation checks %d", rows, len(guarantee))
+		t.Errorf("progress.md has %d rows, and the simulation checks %d", rows, len(guarantee))
 	}
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // BenchmarkTenants measures each node's CPU time while one shop with the default settings serves 100 tenants.
-// Zero workers stand for PostgreSQL without Citus. Run it with -benchtime=1x; docs/operate/sizing.md has the results.
+// Zero workers stand for PostgreSQL without Citus. Run it with -benchtime=1x.
 func BenchmarkTenants(b *testing.B) {
 	for _, workers := range []int{0, 1, 2, 4} {
 		b.Run(fmt.Sprint("workers=", workers), func(b *testing.B) {

@@ -1,0 +1,90 @@
+package docs_test
+
+import (
+	"context"
+	"log"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/mysql"
+	"github.com/outbox-suite/outbox/oracle"
+	"github.com/outbox-suite/outbox/postgres"
+	"github.com/outbox-suite/outbox/sqlite"
+	"github.com/outbox-suite/outbox/sqlserver"
+)
+
+// The pages in reference/engines quote these examples.
+
+func Example_postgres() {
+	ctx := context.Background()
+	db, err := postgres.Open("postgres://app:secret@db:5432/shop?sslmode=verify-full")
+	if err != nil {
+		log.Fatal(err)
+	}
+	box, err := outbox.New(db, postgres.New(), outbox.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if _, err := box.Migrate(ctx); err != nil { // creates or upgrades the tables
+		log.Fatal(err)
+	}
+}
+
+func Example_mysql() {
+	ctx := context.Background()
+	db, err := mysql.Open("mysql://app:secret@db:3306/shop?tls=true")
+	if err != nil {
+		log.Fatal(err)
+	}
+	box, err := outbox.New(db, mysql.New(), outbox.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if _, err := box.Migrate(ctx); err != nil { // creates or upgrades the tables
+		log.Fatal(err)
+	}
+}
+
+func Example_sqlite() {
+	ctx := context.Background()
+	db, err := sqlite.Open("shop.db")
+	if err != nil {
+		log.Fatal(err)
+	}
+	box, err := outbox.New(db, sqlite.New(), outbox.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if _, err := box.Migrate(ctx); err != nil { // creates or upgrades the tables
+		log.Fatal(err)
+	}
+}
+
+func Example_sqlserver() {
+	ctx := context.Background()
+	db, err := sqlserver.Open("sqlserver://app:secret@db:1433?database=shop")
+	if err != nil {
+		log.Fatal(err)
+	}
+	box, err := outbox.New(db, sqlserver.New(), outbox.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if _, err := box.Migrate(ctx); err != nil { // creates or upgrades the tables
+		log.Fatal(err)
+	}
+}
+
+func Example_oracle() {
+	ctx := context.Background()
+	db, err := oracle.Open("oracle://app:secret@db:1521/shop")
+	if err != nil {
+		log.Fatal(err)
+	}
+	box, err := outbox.New(db, oracle.New(), outbox.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if _, err := box.Migrate(ctx); err != nil { // creates or upgrades the tables
+		log.Fatal(err)
+	}
+}
