@@ -28,7 +28,7 @@ import (
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// TestRunbookIncident gives the runbook's commands to a shell. It fills in only the time and ID, and does what
+// TestRunbookIncident gives the commands of incident.md to a shell. It fills in only the time and ID, and does what
 // the text between the commands asks for.
 func TestRunbookIncident(t *testing.T) {
 	t.Parallel()
@@ -190,8 +190,7 @@ type runbook struct {
 
 func readRunbook(t *testing.T) *runbook {
 	long.Program(t, "jq")
-	_, text, _ := strings.Cut(cmdtest.ReadFile(t, "../../docs/runbook.md"), "\n## An incident\n")
-	text, _, _ = strings.Cut(text, "\n## ")
+	text := cmdtest.ReadFile(t, "../../docs/operate/incident.md")
 	return &runbook{blocks: regexp.MustCompile(`(?m)(^    .+\n)+`).FindAllString(text, -1), dir: t.TempDir()}
 }
 
