@@ -11,6 +11,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -22,6 +23,19 @@ import (
 	"github.com/outbox-suite/outbox/shop"
 	"github.com/outbox-suite/outbox/sqlite"
 )
+
+// useOwnPool returns an outbox on the service's pool. The tables must exist.
+func useOwnPool(ctx context.Context, db *sql.DB) (*outbox.Outbox, error) {
+	db.SetMaxOpenConns(20)
+	db.SetConnMaxLifetime(time.Minute) // leave the old primary after a failover
+	box, err := outbox.New(db, postgres.New(), outbox.Config{})
+	if err != nil {
+		return nil, err
+	}
+	return box, box.Check(ctx)
+}
+
+var _ = useOwnPool // it is only compiled
 
 // openOutbox opens a pool, and creates or upgrades the outbox's tables. The caller closes box.DB().
 func openOutbox(ctx context.Context, engine, dsn string) (*outbox.Outbox, error) {

@@ -58,7 +58,7 @@ func TestAlembic(t *testing.T) {
 // alembicFolder returns a folder with the manual's env.py, and a revision for each flag of outbox schema.
 func alembicFolder(t *testing.T, command program, flags ...string) string {
 	folder := t.TempDir()
-	_, setting, _ := strings.Cut(cmdtest.ReadFile(t, "../../docs/produce/embedding.md"), "```python\n")
+	_, setting, _ := strings.Cut(cmdtest.ReadFile(t, "../../docs/produce/migrations.md"), "```python\n")
 	setting, _, _ = strings.Cut(setting, "```")
 	cmdtest.WriteFile(t, filepath.Join(folder, "env.py"), fmt.Sprintf(alembicEnv, setting))
 	check(t, os.Mkdir(filepath.Join(folder, "versions"), 0o700))
