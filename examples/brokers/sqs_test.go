@@ -1,0 +1,54 @@
+package brokers_test
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/aws/aws-sdk-go-v2/config"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/postgres"
+	"github.com/outbox-suite/outbox/publish/sqs"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+func publishToSQS(ctx context.Context, box *outbox.Outbox) error {
+	awsConfig, err := config.LoadDefaultConfig(ctx, config.WithRegion("eu-west-1"))
+	if err != nil {
+		return err
+	}
+	publisher, err := sqs.New(awsConfig, sqs.Config{
+		Account: "123456789012",
+		Queue:   func(topic string) string { return "shop-" + topic },
+	})
+	if err != nil {
+		return err
+	}
+	defer publisher.Close()
+	r, err := relay.New(box, publisher, relay.Config{Observer: relay.NewLog(box, relay.LogConfig{})})
+	if err != nil {
+		return err
+	}
+	return r.Run(ctx)
+}
+
+func consumeFromSQS(ctx context.Context, db *sql.DB) error {
+	awsConfig, err := config.LoadDefaultConfig(ctx, config.WithRegion("eu-west-1"))
+	if err != nil {
+		return err
+	}
+	source, err := sqs.NewSource(awsConfig, sqs.SourceConfig{Account: "123456789012", Queue: "shop-orders.fifo"})
+	if err != nil {
+		return err
+	}
+	billing, err := consumer.Open(ctx, db, postgres.New(), consumer.Config{Name: "billing", Source: source})
+	if err != nil {
+		return err
+	}
+	consumer.Handle(billing, OrderPlaced, createInvoice)
+	return billing.Run(ctx)
+}
+
+// docs/deliver/brokers/sqs.md quotes these functions.
+var _ = []any{publishToSQS, consumeFromSQS}
