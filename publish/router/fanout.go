@@ -9,9 +9,11 @@ import (
 )
 
 // FanOut returns a copy of m for each distinct topic. Enqueue the copies together; each is then
-// published, retried and parked independently. A copy's id is a version 5 UUID of m's id and
-// the topic, so fanning out the same message again yields the same ids. If m has no id, it
-// first gets a new one.
+// published and retried as a message of its own. The copies keep m's key, so one that fails holds
+// back the later ones; give them different keys to avoid that.
+//
+// A copy's id is a version 5 UUID of m's id and the topic, so fanning out the same message again
+// yields the same ids. If m has no id, it first gets a new one.
 func FanOut(m outbox.Message, topics ...string) []outbox.Message {
 	if m.ID == (uuid.UUID{}) {
 		m.ID = uuid.Must(uuid.NewV7())

@@ -58,7 +58,7 @@ func Example() {
 	}
 	defer publisher.Close()
 
-	// In a real program a relay makes this call: relay.New(o, publisher, relay.Config{PublishSize: 1}).
+	// In a real program a relay makes this call: relay.New(o, publisher, relay.Config{}).
 	for _, err := range publisher.Publish(context.Background(), []relay.Message{{Message: outbox.Message{
 		ID: uuid.New(), Topic: "orders", Key: "42", Type: "order.placed", ContentType: "application/json", Payload: []byte(`{"total":7}`),
 	}}}) {

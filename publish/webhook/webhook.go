@@ -44,8 +44,8 @@
 //
 // # Order and concurrency
 //
-// The relay has one message per key in flight. A call posts its messages one after
-// the other: set relay.Config.PublishSize to 1, so that PublishTimeout bounds each request.
+// The relay has one message per key in flight. It passes one message in each call, so
+// relay.Config.PublishTimeout bounds each request.
 //
 // Each host gets Config.MinConcurrency requests at a time at first. The number rises while
 // the host keeps up, as far as the relay's Workers times PublishConcurrency. It falls when
