@@ -1,6 +1,6 @@
 // Package embedding shows how to enqueue a message in the transaction of each common
 // database library. Every function stores an order and its message in the caller's
-// transaction. See docs/produce/embedding.md.
+// transaction. See docs/produce/libraries.md.
 package embedding
 
 //go:generate go run -mod=mod entgo.io/ent/cmd/ent generate --feature sql/execquery ./ent/schema

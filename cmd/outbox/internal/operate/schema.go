@@ -82,7 +82,7 @@ table of done messages.`,
 }
 
 const atlasWarning = "`atlas migrate diff` will plan to drop these tables, because your models lack them. " +
-	"If you use it, keep them out of your migrations: see docs/produce/embedding.md#tools-that-compare-schemas"
+	"If you use it, keep them out of your migrations: see docs/produce/migrations.md#tools-that-compare-schemas"
 
 // chosenStore returns the engine and the store that the flags and the environment describe.
 func chosenStore(p *cli.Process, t database.Target, name string) (e database.Engine, store *engine.Engine, err error) {
