@@ -56,13 +56,10 @@ func (t *transaction) run(ctx context.Context) error {
 		defer t.cancel(nil)
 	}
 	job := once.Job{
-		Engine: c.engine, DB: c.outbox.DB(), Tries: once.Tries, GivesUp: t.givesUp,
+		Engine: c.engine, DB: c.outbox.DB(), Tries: once.Tries, GivesUp: t.givesUp, FollowUps: &t.followUps,
 		Begin: t.begin, Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept, Glance: t.glance, Intact: t.intact,
 	}
 	handled, err := job.Do(ctx)
-	if err != nil && t.followUps.Taken() && !t.givesUp() {
-		handled, err = job.Do(ctx)
-	}
 	if !t.ran && err != nil && c.engine.Dialect.Classify(err) == dialect.ReadOnly {
 		pool.Renew(ctx, c.engine, c.outbox.DB())
 	}

@@ -167,22 +167,12 @@ func (in *Inbox) Handle(ctx context.Context, db *sql.DB, consumer, messageID str
 		return in.handle(ctx, db, job, f)
 	}
 	cause := followup.Cause{Inbox: dialect.Tables{Schema: in.cfg.Schema, Prefix: in.cfg.Prefix}, Consumer: consumer, ID: id}
-	return in.handleCause(ctx, db, job, cause, f)
-}
-
-// handleCause is like [Inbox.handle], and derives the ids of f's follow-ups from cause.
-func (in *Inbox) handleCause(ctx context.Context, db *sql.DB, job once.Job, cause followup.Cause, f func(context.Context, *sql.Tx) error) (handled bool, err error) {
-	var followUps followup.Attempt
-	effect := func(ctx context.Context, tx *sql.Tx) error {
-		end := followUps.Start(tx, cause)
+	job.FollowUps = new(followup.Attempt)
+	return in.handle(ctx, db, job, func(ctx context.Context, tx *sql.Tx) error {
+		end := job.FollowUps.Start(tx, cause)
 		defer end()
 		return f(ctx, tx)
-	}
-	handled, err = in.handle(ctx, db, job, effect)
-	if err != nil && followUps.Taken() {
-		return in.handle(ctx, db, job, effect)
-	}
-	return handled, err
+	})
 }
 
 // handle is Handle with the mark that job sets.
