@@ -209,7 +209,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	}
 	log := cmp.Or(cfg.Logger, slog.Default()).With("consumer", cfg.Name)
 	c := &Consumer{cfg: cfg.withDefaults(o, log), outbox: o, engine: e, handlers: map[string]*handler{}, ignored: map[string]bool{}, notes: notes{log: log}}
-	c.identity = &handling.Consumer{Name: cfg.Name, Receives: cfg.Source != nil}
+	c.identity = &handling.Consumer{Name: cfg.Name, Receives: cfg.Source != nil, Flush: c.receipts.flush}
 	if cfg.Source != nil {
 		c.sourceName = fmt.Sprint(cfg.Source) // in a test, it may be a placeholder whose String panics
 	}

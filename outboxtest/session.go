@@ -64,9 +64,6 @@ func explainTimeouts(ctx context.Context, messages []relay.Message, next relay.P
 }
 
 // finishCleanup does now what c would later do in the background, amid the test's own transactions.
-// A consumer does that whenever Run returns.
 func finishCleanup(ctx context.Context, c *consumer.Consumer) {
-	stopped, stop := context.WithCancel(ctx)
-	stop()
-	_ = c.Run(stopped) // it starts nothing
+	c.Classify("", "").Rules.Consumer.Flush(ctx)
 }

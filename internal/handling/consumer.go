@@ -13,6 +13,8 @@ type Consumer struct {
 	Timeout time.Duration
 	// Receives reports whether it has a source. The instance that stores a message then wakes its own relay.
 	Receives bool
+	// Flush does at once the cleanup that the consumer would later do in the background.
+	Flush func(context.Context)
 }
 
 // unseen holds the consumers of this process that no relay has found in its publisher.
