@@ -67,23 +67,32 @@ func testBacklogOfOneType(f *Fixture) {
 	ctx, stop := context.WithCancel(f.Context())
 	defer stop()
 	running := f.start(func() (bool, error) { return true, c.Run(ctx) })
-	f.Await("the reset", func() bool { return resets.Load() > 0 })
+	checkWaiting := func(most int64) {
+		if waiting := c.Receiver().State().Stored - sent.Load(); waiting > most {
+			f.Fatalf("%d messages wait, with a limit of %d", waiting, limit)
+		}
+	}
+	awaitWithinLimit := func(what string, done func() bool) {
+		f.Await(what, func() bool {
+			checkWaiting(2 * limit) // without a limit, done would never be true
+			return done()
+		})
+	}
+	awaitWithinLimit("the reset", func() bool { return resets.Load() > 0 })
 	f.Is("newsletters are set aside", f.Count(`SELECT COUNT(*) FROM {parked}`) > 0, true)
-	f.Await("status to name the type", func() bool {
+	awaitWithinLimit("status to name the type", func() bool {
 		seen, err := statusreport.ReadConsumer(ctx, box)
 		f.OK(err)
 		return strings.Contains(seen.AtLimit, `"newsletter"`)
 	})
 	before := c.Receiver().State().Stored
-	f.Await("the receiver to fill the backlog again", func() bool {
+	awaitWithinLimit("the receiver to fill the backlog again", func() bool {
 		state := c.Receiver().State()
 		return state.Stored > before && state.Full
 	})
 	stop()
 	f.result(running)
-	if waiting := c.Receiver().State().Stored - sent.Load(); waiting > limit+limit/10+newsletterBatch {
-		f.Errorf("%d messages wait, with a limit of %d", waiting, limit)
-	}
+	checkWaiting(limit + limit/10 + newsletterBatch)
 }
 
 const newsletterBatch = 10
