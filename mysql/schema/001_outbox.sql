@@ -1,7 +1,7 @@
 -- The outbox, version 1.
 --
--- A message is in exactly one of three tables: ready (can be published), parked (waits, or
--- needs an operator) and done (published or discarded). Create the database first.
+-- A message moves between three tables: ready (can be published), parked (waits, or needs an
+-- operator) and done (published, discarded or expired). Create the database first.
 -- `outbox schema --grants` prints the privileges that each role needs.
 --
 -- Text is stored as UTF-8 in binary columns, so character sets, collations and padding do
@@ -12,7 +12,8 @@
 -- meta: one row.
 CREATE TABLE IF NOT EXISTS {meta} (
     one      TINYINT     NOT NULL PRIMARY KEY DEFAULT 1,
-    -- The schema version, or 0 during creation.
+    -- The schema version up to 3, or 0 during creation. Later versions are in the column
+    -- step.
     version  INT         NOT NULL,
     -- The number of lanes. It must match the checks below.
     lanes    INT         NOT NULL,
@@ -25,7 +26,8 @@ INSERT INTO {meta} (version, lanes)
 SELECT n.version, {lanes} FROM (SELECT 0 AS version) AS n
 WHERE NOT EXISTS (SELECT 1 FROM {meta} AS m);
 
--- ready: messages to publish. Producers insert rows and relays delete them.
+-- ready: messages to publish. Producers insert rows and relays delete them. Relays also
+-- insert delayed messages that are due, and operators replay and discard.
 CREATE TABLE IF NOT EXISTS {ready} (
     lane         INT            NOT NULL,
     -- The order within a lane. Only this table assigns it.
@@ -82,7 +84,8 @@ CREATE TABLE IF NOT EXISTS {parked} (
     blocking     TINYINT         NOT NULL DEFAULT 0,
     -- Publish attempts that failed.
     attempts     INT             NOT NULL DEFAULT 0,
-    -- When a scheduled or retry message is due.
+    -- When a scheduled or retry message is due. From the year 2110 on, it waits for a pause
+    -- or a rate limit.
     available_at DATETIME(6),
     -- The last error.
     reason       VARBINARY(2000),
@@ -111,8 +114,8 @@ CREATE TABLE IF NOT EXISTS {parked} (
         lane = (key_hash % {lanes} + {lanes} + CASE WHEN key_hash < 0 THEN {wrap} ELSE 0 END) % {lanes}))
 ) ENGINE = InnoDB;
 
--- done: published and discarded messages, kept for the retention period. The purge removes
--- the oldest first.
+-- done: published, discarded and expired messages, kept for the retention period. An expired
+-- message has the outcome discarded. The purge removes the oldest first.
 CREATE TABLE IF NOT EXISTS {done} (
     done_at      DATETIME(6)    NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
     pos          BIGINT         NOT NULL AUTO_INCREMENT,
@@ -157,7 +160,8 @@ WITH RECURSIVE digit (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM digit WHERE n 
 SELECT a.n * 32 + b.n FROM digit AS a CROSS JOIN digit AS b
 WHERE a.n * 32 + b.n < {lanes} AND NOT EXISTS (SELECT 1 FROM {lane} AS l WHERE l.lane = a.n * 32 + b.n);
 
--- inbox: the messages a consumer has processed.
+-- inbox: the ids of the messages that each consumer has received or handled, and its notes
+-- about them.
 CREATE TABLE IF NOT EXISTS {inbox} (
     consumer    VARBINARY(512)  NOT NULL,
     message_id  VARBINARY(2048) NOT NULL,

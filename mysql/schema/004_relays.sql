@@ -4,7 +4,8 @@
 -- step. Apply the output of `outbox schema --grants` again afterwards. After an
 -- interruption, run this file again and skip the ALTER TABLE if the column exists.
 
--- relay: the running relays, idle ones included. Delivery does not depend on it.
+-- relay: the running relays, idle ones included. Status lists them, a pause waits for them,
+-- and relays read them to find each other.
 CREATE TABLE IF NOT EXISTS {relay} (
     owner      VARBINARY(255) NOT NULL PRIMARY KEY,
     seen_at    DATETIME(6)    NOT NULL,

@@ -1,13 +1,14 @@
--- The outbox, version 7: pauses, paces and longest ages.
+-- The outbox, version 7: pauses, rate limits, TTLs and consumers' positions.
 --
 -- Programs also run without this step. Apply the output of `outbox schema --grants` again
 -- afterwards. After an interruption, run this file again.
 
--- control: operators' rules, the bookings of paces, and relays' confirmations.
+-- control: pauses, rate limits and TTLs, the relays' confirmations and warnings, and a
+-- consumer's name and positions in its broker.
 CREATE TABLE IF NOT EXISTS {control} (
     kind   VARBINARY(16)   NOT NULL,
     name   VARBINARY(128)  NOT NULL,
-    -- Changes with every write. A writer names the number that it read.
+    -- A row changes only if its number is still the one that was read.
     number BIGINT          NOT NULL,
     value  VARBINARY(2000) NOT NULL,
     PRIMARY KEY (kind, name)

@@ -1,8 +1,8 @@
 -- step 1: the outbox --
 -- The outbox, version 1.
 --
--- A message is in exactly one of three tables: ready (can be published), parked (waits, or
--- needs an operator) and done (published or discarded). Create the database first.
+-- A message moves between three tables: ready (can be published), parked (waits, or needs an
+-- operator) and done (published, discarded or expired). Create the database first.
 -- `outbox schema --grants` prints the privileges that each role needs.
 --
 -- Text is stored as UTF-8 in binary columns, so character sets, collations and padding do
@@ -13,7 +13,8 @@
 -- meta: one row.
 CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_meta` (
     one      TINYINT     NOT NULL PRIMARY KEY DEFAULT 1,
-    -- The schema version, or 0 during creation.
+    -- The schema version up to 3, or 0 during creation. Later versions are in the column
+    -- step.
     version  INT         NOT NULL,
     -- The number of lanes. It must match the checks below.
     lanes    INT         NOT NULL,
@@ -26,7 +27,8 @@ INSERT INTO `Odd "x"`.`order_meta` (version, lanes)
 SELECT n.version, 11 FROM (SELECT 0 AS version) AS n
 WHERE NOT EXISTS (SELECT 1 FROM `Odd "x"`.`order_meta` AS m);
 
--- ready: messages to publish. Producers insert rows and relays delete them.
+-- ready: messages to publish. Producers insert rows and relays delete them. Relays also
+-- insert delayed messages that are due, and operators replay and discard.
 CREATE TABLE IF NOT EXISTS `Odd "x"`.`order` (
     lane         INT            NOT NULL,
     -- The order within a lane. Only this table assigns it.
@@ -83,7 +85,8 @@ CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_parked` (
     blocking     TINYINT         NOT NULL DEFAULT 0,
     -- Publish attempts that failed.
     attempts     INT             NOT NULL DEFAULT 0,
-    -- When a scheduled or retry message is due.
+    -- When a scheduled or retry message is due. From the year 2110 on, it waits for a pause
+    -- or a rate limit.
     available_at DATETIME(6),
     -- The last error.
     reason       VARBINARY(2000),
@@ -112,8 +115,8 @@ CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_parked` (
         lane = (key_hash % 11 + 11 + CASE WHEN key_hash < 0 THEN 5 ELSE 0 END) % 11))
 ) ENGINE = InnoDB;
 
--- done: published and discarded messages, kept for the retention period. The purge removes
--- the oldest first.
+-- done: published, discarded and expired messages, kept for the retention period. An expired
+-- message has the outcome discarded. The purge removes the oldest first.
 CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_done` (
     done_at      DATETIME(6)    NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
     pos          BIGINT         NOT NULL AUTO_INCREMENT,
@@ -158,7 +161,8 @@ WITH RECURSIVE digit (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM digit WHERE n 
 SELECT a.n * 32 + b.n FROM digit AS a CROSS JOIN digit AS b
 WHERE a.n * 32 + b.n < 11 AND NOT EXISTS (SELECT 1 FROM `Odd "x"`.`order_lane` AS l WHERE l.lane = a.n * 32 + b.n);
 
--- inbox: the messages a consumer has processed.
+-- inbox: the ids of the messages that each consumer has received or handled, and its notes
+-- about them.
 CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_inbox` (
     consumer    VARBINARY(512)  NOT NULL,
     message_id  VARBINARY(2048) NOT NULL,
@@ -244,7 +248,8 @@ COMMIT;
 -- step. Apply the output of `outbox schema --grants` again afterwards. After an
 -- interruption, run this file again and skip the ALTER TABLE if the column exists.
 
--- relay: the running relays, idle ones included. Delivery does not depend on it.
+-- relay: the running relays, idle ones included. Status lists them, a pause waits for them,
+-- and relays read them to find each other.
 CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_relay` (
     owner      VARBINARY(255) NOT NULL PRIMARY KEY,
     seen_at    DATETIME(6)    NOT NULL,
@@ -297,12 +302,14 @@ SET SESSION sql_mode = @outbox_sql_mode, @outbox_sql_mode = NULL;
 COMMIT;
 
 -- step 6: receivers --
--- The outbox, version 6: the reports of receivers.
+-- The outbox, version 6: the reports of consumers.
 --
 -- Programs also run without this step. Apply the output of `outbox schema --grants` again
 -- afterwards. After an interruption, run this file again.
 
--- receiver: the last report of each receiver, as JSON. Only status displays read it.
+-- receiver: the last report of each consumer instance, as JSON. Status shows the reports.
+-- Consumers read them to count their instances, and to recall where they started and what
+-- they have read.
 CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_receiver` (
     owner   VARBINARY(255)  NOT NULL PRIMARY KEY,
     report  VARBINARY(2000) NOT NULL,
@@ -315,16 +322,17 @@ UPDATE `Odd "x"`.`order_meta` SET step = 6 WHERE one = 1;
 COMMIT;
 
 -- step 7: controls --
--- The outbox, version 7: pauses, paces and longest ages.
+-- The outbox, version 7: pauses, rate limits, TTLs and consumers' positions.
 --
 -- Programs also run without this step. Apply the output of `outbox schema --grants` again
 -- afterwards. After an interruption, run this file again.
 
--- control: operators' rules, the bookings of paces, and relays' confirmations.
+-- control: pauses, rate limits and TTLs, the relays' confirmations and warnings, and a
+-- consumer's name and positions in its broker.
 CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_control` (
     kind   VARBINARY(16)   NOT NULL,
     name   VARBINARY(128)  NOT NULL,
-    -- Changes with every write. A writer names the number that it read.
+    -- A row changes only if its number is still the one that was read.
     number BIGINT          NOT NULL,
     value  VARBINARY(2000) NOT NULL,
     PRIMARY KEY (kind, name)

@@ -1,9 +1,9 @@
 -- The outbox, version 1.
 --
--- A message is in exactly one of three tables: ready (may go), parked (must wait, or
--- needs a person) and done (went, or was discarded). The schema, a user, exists before
--- this file runs. Whoever runs it needs CREATE TABLE and CREATE SEQUENCE (for the
--- identity columns) and space. Who needs which right is what `outbox schema --grants` prints.
+-- A message moves between three tables: ready (to be published), parked (waits, or needs an
+-- operator) and done (published, discarded or expired). The schema, a user, exists before
+-- this file runs. Whoever runs it needs CREATE TABLE and CREATE SEQUENCE (for the identity
+-- columns) and space. `outbox schema --grants` prints the privileges that each role needs.
 --
 -- The project has run this on a stand-in only, never on Oracle.
 --
@@ -26,7 +26,8 @@
 -- meta: one row.
 CREATE TABLE {meta} (
     one      NUMBER(1)    DEFAULT 1 NOT NULL CONSTRAINT {name:meta_pk} PRIMARY KEY,
-    -- The version of this schema; 0 while it is being made.
+    -- The schema version up to 3, or 0 during creation. Later versions are in the column
+    -- step.
     version  NUMBER(10)   NOT NULL,
     -- The number of lanes, the same in the checks below.
     lanes    NUMBER(10)   NOT NULL,
@@ -40,8 +41,8 @@ SELECT 0, {lanes} FROM DUAL WHERE NOT EXISTS (SELECT 1 FROM {meta});
 
 COMMIT;
 
--- ready: messages to publish, nothing else. Producers insert, a relay's settle
--- deletes, nobody updates.
+-- ready: messages to publish. Producers insert rows and relays delete them. Relays also
+-- insert delayed messages that are due, and operators replay and discard.
 CREATE TABLE {ready} (
     lane          NUMBER(10)    NOT NULL,
     -- The order within a lane. Assigned here and nowhere else. ORDER, because the
@@ -108,7 +109,8 @@ CREATE TABLE {parked} (
     blocking      NUMBER(1)     DEFAULT 0 NOT NULL,
     -- Publish attempts that failed.
     attempts      NUMBER(10)    DEFAULT 0 NOT NULL,
-    -- When a scheduled or retry message is due.
+    -- When a scheduled or retry message is due. From the year 2110 on, it waits for a pause
+    -- or a rate limit.
     available_at  TIMESTAMP(6),
     -- The last error.
     reason        RAW(2000),
@@ -149,8 +151,9 @@ CREATE INDEX {index:parked_id} ON {parked} (id) INITRANS 8;
 -- which the expression is NULL are not in the index.
 CREATE UNIQUE INDEX {index:parked_scheduled_id} ON {parked} (CASE WHEN state = 1 THEN id END) INITRANS 8;
 
--- done: what was published or discarded, for the retention window. Rows are added in
--- order of time and removed from the old end.
+-- done: published, discarded and expired messages, kept for the retention period. An expired
+-- message has the outcome discarded. Rows are added in order of time and removed from the old
+-- end.
 CREATE TABLE {done} (
     done_at       TIMESTAMP(6)  DEFAULT SYS_EXTRACT_UTC(SYSTIMESTAMP) NOT NULL,
     pos           NUMBER(19)    GENERATED ALWAYS AS IDENTITY (CACHE 1000 ORDER),
@@ -202,7 +205,8 @@ WHERE NOT EXISTS (SELECT 1 FROM {lane} l WHERE l.lane = n.lane);
 
 COMMIT;
 
--- inbox: the messages a consumer has processed.
+-- inbox: the ids of the messages that each consumer has received or handled, and its notes
+-- about them.
 CREATE TABLE {inbox} (
     consumer    RAW(255)      NOT NULL,
     message_id  RAW(255)      NOT NULL,

@@ -1,9 +1,9 @@
 -- The outbox, version 2: revisions, which count the messages of every key.
 --
--- Both tables stay empty unless an outbox or an inbox uses revisions. A key is its
--- hash and its exact bytes; an empty one is NULL, and the hash alone then. Hence unique
--- keys and not primary ones, to which one NULL equals another where the rest is equal.
--- Who needs which right is what `outbox schema --grants` prints: run that again.
+-- Both tables stay empty unless an outbox or an inbox uses revisions. A key is its hash and
+-- its exact bytes; an empty one is NULL, and the hash alone then. Hence unique keys and not
+-- primary ones, to which one NULL equals another where the rest is equal. Afterwards, run the
+-- output of `outbox schema --grants` again.
 --
 -- A second run does what is missing.
 

@@ -1,11 +1,12 @@
 -- The outbox, version 4: the list of running relays.
 --
--- This step is optional: without it, status cannot show idle relays. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 --
 -- A second run reports ORA-00955 and ORA-01430 for what exists, and does the rest.
 
--- relay: one row for each running relay.
+-- relay: one row for each running relay. Status lists them, a pause waits for them, and
+-- relays read them to find each other.
 CREATE TABLE {relay} (
     owner      RAW(255)     NOT NULL CONSTRAINT {name:relay_pk} PRIMARY KEY,
     seen_at    TIMESTAMP(6) NOT NULL,

@@ -1,11 +1,13 @@
--- The outbox, version 6: the reports of receivers.
+-- The outbox, version 6: the reports of consumers.
 --
--- This step is optional: without it, status cannot list receivers. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 --
 -- A second run reports ORA-00955 for the table, and does the rest.
 
--- receiver: the last report of each receiver, as JSON.
+-- receiver: the last report of each consumer instance, as JSON. Status shows the reports.
+-- Consumers read them to count their instances, and to recall where they started and what
+-- they have read.
 CREATE TABLE {receiver} (
     owner   RAW(255)     NOT NULL CONSTRAINT {name:receiver_pk} PRIMARY KEY,
     report  RAW(2000),

@@ -1,12 +1,13 @@
--- The outbox, version 7: pauses, paces and longest ages.
+-- The outbox, version 7: pauses, rate limits, TTLs and consumers' positions.
 --
--- This step is optional: without it, operators cannot set them. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 --
 -- A second run reports ORA-00955 for the table, and does the rest.
 
--- control: the operators' rules, and what relays book and confirm. NUMBER is a reserved
--- word, so that column needs its quotes.
+-- control: pauses, rate limits and TTLs, the relays' confirmations and warnings, and a
+-- consumer's name and positions in its broker. NUMBER is a reserved word, so that column
+-- needs its quotes.
 CREATE TABLE {control} (
     kind     RAW(16)    NOT NULL,
     name     RAW(128)   NOT NULL,

@@ -1,10 +1,10 @@
 -- step 1: the outbox --
 -- The outbox, version 1.
 --
--- A message is in exactly one of three tables: ready (may go), parked (must wait, or
--- needs a person) and done (went, or was discarded). The schema, a user, exists before
--- this file runs. Whoever runs it needs CREATE TABLE and CREATE SEQUENCE (for the
--- identity columns) and space. Who needs which right is what `outbox schema --grants` prints.
+-- A message moves between three tables: ready (to be published), parked (waits, or needs an
+-- operator) and done (published, discarded or expired). The schema, a user, exists before
+-- this file runs. Whoever runs it needs CREATE TABLE and CREATE SEQUENCE (for the identity
+-- columns) and space. `outbox schema --grants` prints the privileges that each role needs.
 --
 -- The project has run this on a stand-in only, never on Oracle.
 --
@@ -27,7 +27,8 @@
 -- meta: one row.
 CREATE TABLE "Odd x"."ORDER_META" (
     one      NUMBER(1)    DEFAULT 1 NOT NULL CONSTRAINT "ORDER_META_PK" PRIMARY KEY,
-    -- The version of this schema; 0 while it is being made.
+    -- The schema version up to 3, or 0 during creation. Later versions are in the column
+    -- step.
     version  NUMBER(10)   NOT NULL,
     -- The number of lanes, the same in the checks below.
     lanes    NUMBER(10)   NOT NULL,
@@ -41,8 +42,8 @@ SELECT 0, 11 FROM DUAL WHERE NOT EXISTS (SELECT 1 FROM "Odd x"."ORDER_META");
 
 COMMIT;
 
--- ready: messages to publish, nothing else. Producers insert, a relay's settle
--- deletes, nobody updates.
+-- ready: messages to publish. Producers insert rows and relays delete them. Relays also
+-- insert delayed messages that are due, and operators replay and discard.
 CREATE TABLE "Odd x"."ORDER" (
     lane          NUMBER(10)    NOT NULL,
     -- The order within a lane. Assigned here and nowhere else. ORDER, because the
@@ -109,7 +110,8 @@ CREATE TABLE "Odd x"."ORDER_PARKED" (
     blocking      NUMBER(1)     DEFAULT 0 NOT NULL,
     -- Publish attempts that failed.
     attempts      NUMBER(10)    DEFAULT 0 NOT NULL,
-    -- When a scheduled or retry message is due.
+    -- When a scheduled or retry message is due. From the year 2110 on, it waits for a pause
+    -- or a rate limit.
     available_at  TIMESTAMP(6),
     -- The last error.
     reason        RAW(2000),
@@ -150,8 +152,9 @@ CREATE INDEX "Odd x"."ORDER_PARKED_ID" ON "Odd x"."ORDER_PARKED" (id) INITRANS 8
 -- which the expression is NULL are not in the index.
 CREATE UNIQUE INDEX "Odd x"."ORDER_PARKED_SCHEDULED_ID" ON "Odd x"."ORDER_PARKED" (CASE WHEN state = 1 THEN id END) INITRANS 8;
 
--- done: what was published or discarded, for the retention window. Rows are added in
--- order of time and removed from the old end.
+-- done: published, discarded and expired messages, kept for the retention period. An expired
+-- message has the outcome discarded. Rows are added in order of time and removed from the old
+-- end.
 CREATE TABLE "Odd x"."ORDER_DONE" (
     done_at       TIMESTAMP(6)  DEFAULT SYS_EXTRACT_UTC(SYSTIMESTAMP) NOT NULL,
     pos           NUMBER(19)    GENERATED ALWAYS AS IDENTITY (CACHE 1000 ORDER),
@@ -203,7 +206,8 @@ WHERE NOT EXISTS (SELECT 1 FROM "Odd x"."ORDER_LANE" l WHERE l.lane = n.lane);
 
 COMMIT;
 
--- inbox: the messages a consumer has processed.
+-- inbox: the ids of the messages that each consumer has received or handled, and its notes
+-- about them.
 CREATE TABLE "Odd x"."ORDER_INBOX" (
     consumer    RAW(255)      NOT NULL,
     message_id  RAW(255)      NOT NULL,
@@ -221,10 +225,10 @@ COMMIT;
 -- step 2: revisions --
 -- The outbox, version 2: revisions, which count the messages of every key.
 --
--- Both tables stay empty unless an outbox or an inbox uses revisions. A key is its
--- hash and its exact bytes; an empty one is NULL, and the hash alone then. Hence unique
--- keys and not primary ones, to which one NULL equals another where the rest is equal.
--- Who needs which right is what `outbox schema --grants` prints: run that again.
+-- Both tables stay empty unless an outbox or an inbox uses revisions. A key is its hash and
+-- its exact bytes; an empty one is NULL, and the hash alone then. Hence unique keys and not
+-- primary ones, to which one NULL equals another where the rest is equal. Afterwards, run the
+-- output of `outbox schema --grants` again.
 --
 -- A second run does what is missing.
 
@@ -255,8 +259,8 @@ COMMIT;
 -- step 3: the audit --
 -- The outbox, version 3: the audit, which keeps what operators did.
 --
--- Nothing here changes or deletes a row: what is older than you must keep, delete. Who
--- needs which right is what `outbox schema --grants` prints: run that again.
+-- The outbox never changes or deletes these rows, so delete old ones yourself. Afterwards,
+-- run the output of `outbox schema --grants` again.
 --
 -- A second run does what is missing.
 
@@ -288,12 +292,13 @@ COMMIT;
 -- step 4: running relays --
 -- The outbox, version 4: the list of running relays.
 --
--- This step is optional: without it, status cannot show idle relays. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 --
 -- A second run reports ORA-00955 and ORA-01430 for what exists, and does the rest.
 
--- relay: one row for each running relay.
+-- relay: one row for each running relay. Status lists them, a pause waits for them, and
+-- relays read them to find each other.
 CREATE TABLE "Odd x"."ORDER_RELAY" (
     owner      RAW(255)     NOT NULL CONSTRAINT "ORDER_RELAY_PK" PRIMARY KEY,
     seen_at    TIMESTAMP(6) NOT NULL,
@@ -323,14 +328,16 @@ UPDATE "Odd x"."ORDER_META" SET step = 5 WHERE one = 1 AND version = 3 AND step 
 COMMIT;
 
 -- step 6: receivers --
--- The outbox, version 6: the reports of receivers.
+-- The outbox, version 6: the reports of consumers.
 --
--- This step is optional: without it, status cannot list receivers. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 --
 -- A second run reports ORA-00955 for the table, and does the rest.
 
--- receiver: the last report of each receiver, as JSON.
+-- receiver: the last report of each consumer instance, as JSON. Status shows the reports.
+-- Consumers read them to count their instances, and to recall where they started and what
+-- they have read.
 CREATE TABLE "Odd x"."ORDER_RECEIVER" (
     owner   RAW(255)     NOT NULL CONSTRAINT "ORDER_RECEIVER_PK" PRIMARY KEY,
     report  RAW(2000),
@@ -342,15 +349,16 @@ UPDATE "Odd x"."ORDER_META" SET step = 6 WHERE one = 1 AND version = 3 AND step 
 COMMIT;
 
 -- step 7: controls --
--- The outbox, version 7: pauses, paces and longest ages.
+-- The outbox, version 7: pauses, rate limits, TTLs and consumers' positions.
 --
--- This step is optional: without it, operators cannot set them. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 --
 -- A second run reports ORA-00955 for the table, and does the rest.
 
--- control: the operators' rules, and what relays book and confirm. NUMBER is a reserved
--- word, so that column needs its quotes.
+-- control: pauses, rate limits and TTLs, the relays' confirmations and warnings, and a
+-- consumer's name and positions in its broker. NUMBER is a reserved word, so that column
+-- needs its quotes.
 CREATE TABLE "Odd x"."ORDER_CONTROL" (
     kind     RAW(16)    NOT NULL,
     name     RAW(128)   NOT NULL,

@@ -1,15 +1,14 @@
 -- The outbox, version 1.
 --
--- A message is in exactly one of three tables: ready (may go), parked (must
--- wait, or needs a person) and done (went, or was discarded). The schema, if it
--- is named, exists before this file runs. Who needs which right is in grants.sql
--- beside it.
+-- A message moves between three tables: ready (to be published), parked (waits, or needs an
+-- operator) and done (published, discarded or expired). The schema, if it is named, exists
+-- before this file runs. `outbox schema --grants` prints the privileges that each role needs.
 --
 -- Text is compared byte by byte (collation C), and headers are text, not json:
 -- what a producer stores comes back unchanged.
 
--- ready: messages to publish, nothing else. Producers insert, a relay's settle
--- deletes, nobody updates.
+-- ready: messages to publish. Producers insert rows and relays delete them. Relays also
+-- insert delayed messages that are due, and operators replay and discard.
 CREATE TABLE {ready} (
     -- When the message became ready: its insert, its surfacing, its replay. Before seq,
     -- so that a transaction has its number when it is given a seq, and whoever looks for
@@ -43,9 +42,9 @@ CREATE TABLE {ready} (
     -- Refuses a producer that counts the lanes differently.
     CONSTRAINT {name:lane_fits} CHECK ({lane_fits})
 ) WITH (
-    -- Every message dies here. Vacuum by count, not by a share of a table that
-    -- is nearly always empty, and without pauses: it is soon done.
-    -- The fill factor stays at 100, because no row is ever updated.
+    -- Every message dies here. Vacuum by count, not by a share of a table that is nearly
+    -- always empty, and without pauses: it is soon done. The fill factor stays at 100,
+    -- because only a repair by migrate updates rows.
     autovacuum_vacuum_scale_factor = 0,
     autovacuum_vacuum_threshold = 5000,
     autovacuum_vacuum_cost_delay = 0,
@@ -63,7 +62,8 @@ CREATE TABLE {parked} (
     seq          bigint,
     key_hash     bigint,
     created_at   timestamptz NOT NULL DEFAULT clock_timestamp(),
-    -- When a scheduled or retry message is due.
+    -- When a scheduled or retry message is due. From the year 2110 on, it waits for a pause
+    -- or a rate limit.
     available_at timestamptz,
     parked_at    timestamptz NOT NULL DEFAULT clock_timestamp(),
     revision     bigint,
@@ -109,8 +109,9 @@ CREATE INDEX {name:parked_id} ON {parked} (id);
 -- The same delayed message twice is an error in the producer's transaction.
 CREATE UNIQUE INDEX {name:parked_scheduled_id} ON {parked} (id) WHERE state = 'scheduled';
 
--- done: what was published or discarded, for the retention window. Rows are
--- added in order of time and removed from the old end.
+-- done: published, discarded and expired messages, kept for the retention period. An expired
+-- message has the outcome discarded. Rows are added in order of time and removed from the old
+-- end.
 CREATE TABLE {done} (
     done_at      timestamptz NOT NULL DEFAULT clock_timestamp(),
     pos          bigint      GENERATED ALWAYS AS IDENTITY,
@@ -156,7 +157,8 @@ CREATE TABLE {lane} (
     autovacuum_vacuum_cost_delay = 0
 );
 
--- inbox: the messages a consumer has processed.
+-- inbox: the ids of the messages that each consumer has received or handled, and its notes
+-- about them.
 CREATE TABLE {inbox} (
     consumer    text        COLLATE "C" NOT NULL,
     message_id  text        COLLATE "C" NOT NULL,
@@ -170,7 +172,7 @@ CREATE INDEX {name:inbox_recorded_at} ON {inbox} (recorded_at);
 -- meta: one row.
 CREATE TABLE {meta} (
     one      boolean     PRIMARY KEY DEFAULT true CHECK (one),
-    -- The version of this schema.
+    -- The version of this schema, up to 3. Later versions are in the column step.
     version  integer     NOT NULL,
     -- The number of lanes, the same in the checks above.
     lanes    integer     NOT NULL,

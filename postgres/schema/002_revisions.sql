@@ -1,8 +1,7 @@
 -- The outbox, version 2: revisions, which count the messages of every key.
 --
--- Both tables stay empty unless an outbox or an inbox uses revisions. A key is its
--- hash and its exact bytes. Who needs which right is what `outbox schema --grants` prints: run
--- that again.
+-- Both tables stay empty unless an outbox or an inbox uses revisions. A key is its hash and
+-- its exact bytes. Afterwards, run the output of `outbox schema --grants` again.
 
 -- revision: the last revision of a key. A producer's transaction updates the row, and
 -- so producers of one key take turns.

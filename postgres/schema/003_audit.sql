@@ -1,7 +1,7 @@
 -- The outbox, version 3: the audit, which keeps what operators did.
 --
--- Nothing here changes or deletes a row: what is older than you must keep, delete. Who
--- needs which right is what `outbox schema --grants` prints: run that again.
+-- The outbox never changes or deletes these rows, so delete old ones yourself. Afterwards,
+-- run the output of `outbox schema --grants` again.
 
 -- audit: an action has two rows with one id, that it begins and how it ended.
 CREATE TABLE {audit} (

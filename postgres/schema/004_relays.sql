@@ -3,7 +3,8 @@
 -- Programs also run without this step. After it, run the output of
 -- `outbox schema --grants` again.
 
--- relay: one row for each running relay. Only status displays read it.
+-- relay: one row for each running relay. Status lists them, a pause waits for them, and
+-- relays read them to find each other.
 CREATE TABLE {relay} (
     owner      text        COLLATE "C" PRIMARY KEY,
     seen_at    timestamptz NOT NULL,

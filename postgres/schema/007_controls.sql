@@ -1,10 +1,11 @@
--- The outbox, version 7: pauses, paces and longest ages.
+-- The outbox, version 7: pauses, rate limits, TTLs and consumers' positions.
 --
 -- Programs also run without this step. After it, run the output of
 -- `outbox schema --grants` again.
 
--- control: the operators' rules, and the relays' bookings and confirmations. A row changes
--- only if its number is still the one that was read.
+-- control: pauses, rate limits and TTLs, the relays' confirmations and warnings, and a
+-- consumer's name and positions in its broker. A row changes only if its number is still the
+-- one that was read.
 CREATE TABLE IF NOT EXISTS {control} (
     kind   text   COLLATE "C" NOT NULL,
     name   text   COLLATE "C" NOT NULL,
@@ -12,7 +13,8 @@ CREATE TABLE IF NOT EXISTS {control} (
     value  text   NOT NULL,
     PRIMARY KEY (kind, name)
 ) WITH (
-    -- Every poll reads the table, and a pace updates it ten times a second. See lane.
+    -- Every poll reads the table, and a rate limit updates it about ten times a second. See
+    -- lane.
     fillfactor = 50,
     autovacuum_vacuum_scale_factor = 0,
     autovacuum_vacuum_threshold = 1000,

@@ -1,16 +1,15 @@
 -- step 1: the outbox --
 -- The outbox, version 1.
 --
--- A message is in exactly one of three tables: ready (may go), parked (must
--- wait, or needs a person) and done (went, or was discarded). The schema, if it
--- is named, exists before this file runs. Who needs which right is in grants.sql
--- beside it.
+-- A message moves between three tables: ready (to be published), parked (waits, or needs an
+-- operator) and done (published, discarded or expired). The schema, if it is named, exists
+-- before this file runs. `outbox schema --grants` prints the privileges that each role needs.
 --
 -- Text is compared byte by byte (collation C), and headers are text, not json:
 -- what a producer stores comes back unchanged.
 
--- ready: messages to publish, nothing else. Producers insert, a relay's settle
--- deletes, nobody updates.
+-- ready: messages to publish. Producers insert rows and relays delete them. Relays also
+-- insert delayed messages that are due, and operators replay and discard.
 CREATE TABLE "Odd ""x"""."order" (
     -- When the message became ready: its insert, its surfacing, its replay. Before seq,
     -- so that a transaction has its number when it is given a seq, and whoever looks for
@@ -45,9 +44,9 @@ CREATE TABLE "Odd ""x"""."order" (
     CONSTRAINT "order_lane_fits" CHECK (lane BETWEEN 0 AND 11 - 1 AND (key_hash IS NULL OR
         lane = (key_hash % 11 + 11 + CASE WHEN key_hash < 0 THEN 5 ELSE 0 END) % 11))
 ) WITH (
-    -- Every message dies here. Vacuum by count, not by a share of a table that
-    -- is nearly always empty, and without pauses: it is soon done.
-    -- The fill factor stays at 100, because no row is ever updated.
+    -- Every message dies here. Vacuum by count, not by a share of a table that is nearly
+    -- always empty, and without pauses: it is soon done. The fill factor stays at 100,
+    -- because only a repair by migrate updates rows.
     autovacuum_vacuum_scale_factor = 0,
     autovacuum_vacuum_threshold = 5000,
     autovacuum_vacuum_cost_delay = 0,
@@ -65,7 +64,8 @@ CREATE TABLE "Odd ""x"""."order_parked" (
     seq          bigint,
     key_hash     bigint,
     created_at   timestamptz NOT NULL DEFAULT clock_timestamp(),
-    -- When a scheduled or retry message is due.
+    -- When a scheduled or retry message is due. From the year 2110 on, it waits for a pause
+    -- or a rate limit.
     available_at timestamptz,
     parked_at    timestamptz NOT NULL DEFAULT clock_timestamp(),
     revision     bigint,
@@ -112,8 +112,9 @@ CREATE INDEX "order_parked_id" ON "Odd ""x"""."order_parked" (id);
 -- The same delayed message twice is an error in the producer's transaction.
 CREATE UNIQUE INDEX "order_parked_scheduled_id" ON "Odd ""x"""."order_parked" (id) WHERE state = 'scheduled';
 
--- done: what was published or discarded, for the retention window. Rows are
--- added in order of time and removed from the old end.
+-- done: published, discarded and expired messages, kept for the retention period. An expired
+-- message has the outcome discarded. Rows are added in order of time and removed from the old
+-- end.
 CREATE TABLE "Odd ""x"""."order_done" (
     done_at      timestamptz NOT NULL DEFAULT clock_timestamp(),
     pos          bigint      GENERATED ALWAYS AS IDENTITY,
@@ -159,7 +160,8 @@ CREATE TABLE "Odd ""x"""."order_lane" (
     autovacuum_vacuum_cost_delay = 0
 );
 
--- inbox: the messages a consumer has processed.
+-- inbox: the ids of the messages that each consumer has received or handled, and its notes
+-- about them.
 CREATE TABLE "Odd ""x"""."order_inbox" (
     consumer    text        COLLATE "C" NOT NULL,
     message_id  text        COLLATE "C" NOT NULL,
@@ -173,7 +175,7 @@ CREATE INDEX "order_inbox_recorded_at" ON "Odd ""x"""."order_inbox" (recorded_at
 -- meta: one row.
 CREATE TABLE "Odd ""x"""."order_meta" (
     one      boolean     PRIMARY KEY DEFAULT true CHECK (one),
-    -- The version of this schema.
+    -- The version of this schema, up to 3. Later versions are in the column step.
     version  integer     NOT NULL,
     -- The number of lanes, the same in the checks above.
     lanes    integer     NOT NULL,
@@ -192,9 +194,8 @@ DO $do$ BEGIN EXECUTE $lz4$ALTER TABLE "Odd ""x"""."order" ALTER payload SET COM
 -- step 2: revisions --
 -- The outbox, version 2: revisions, which count the messages of every key.
 --
--- Both tables stay empty unless an outbox or an inbox uses revisions. A key is its
--- hash and its exact bytes. Who needs which right is what `outbox schema --grants` prints: run
--- that again.
+-- Both tables stay empty unless an outbox or an inbox uses revisions. A key is its hash and
+-- its exact bytes. Afterwards, run the output of `outbox schema --grants` again.
 
 -- revision: the last revision of a key. A producer's transaction updates the row, and
 -- so producers of one key take turns.
@@ -227,8 +228,8 @@ UPDATE "Odd ""x"""."order_meta" SET version = 2;
 -- step 3: the audit --
 -- The outbox, version 3: the audit, which keeps what operators did.
 --
--- Nothing here changes or deletes a row: what is older than you must keep, delete. Who
--- needs which right is what `outbox schema --grants` prints: run that again.
+-- The outbox never changes or deletes these rows, so delete old ones yourself. Afterwards,
+-- run the output of `outbox schema --grants` again.
 
 -- audit: an action has two rows with one id, that it begins and how it ended.
 CREATE TABLE "Odd ""x"""."order_audit" (
@@ -258,7 +259,8 @@ UPDATE "Odd ""x"""."order_meta" SET version = 3;
 -- Programs also run without this step. After it, run the output of
 -- `outbox schema --grants` again.
 
--- relay: one row for each running relay. Only status displays read it.
+-- relay: one row for each running relay. Status lists them, a pause waits for them, and
+-- relays read them to find each other.
 CREATE TABLE "Odd ""x"""."order_relay" (
     owner      text        COLLATE "C" PRIMARY KEY,
     seen_at    timestamptz NOT NULL,
@@ -286,12 +288,14 @@ ON CONFLICT (one) DO UPDATE SET outbox_id = excluded.outbox_id;
 UPDATE "Odd ""x"""."order_meta" SET step = 5;
 
 -- step 6: receivers --
--- The outbox, version 6: the reports of receivers.
+-- The outbox, version 6: the reports of consumers.
 --
 -- Programs also run without this step. After it, run the output of
 -- `outbox schema --grants` again.
 
--- receiver: the last report of each receiver, as JSON. Only status displays read it.
+-- receiver: the last report of each consumer instance, as JSON. Status shows the reports.
+-- Consumers read them to count their instances, and to recall where they started and what
+-- they have read.
 CREATE TABLE IF NOT EXISTS "Odd ""x"""."order_receiver" (
     owner   text        COLLATE "C" PRIMARY KEY,
     report  text        NOT NULL,
@@ -301,13 +305,14 @@ CREATE TABLE IF NOT EXISTS "Odd ""x"""."order_receiver" (
 UPDATE "Odd ""x"""."order_meta" SET step = 6;
 
 -- step 7: controls --
--- The outbox, version 7: pauses, paces and longest ages.
+-- The outbox, version 7: pauses, rate limits, TTLs and consumers' positions.
 --
 -- Programs also run without this step. After it, run the output of
 -- `outbox schema --grants` again.
 
--- control: the operators' rules, and the relays' bookings and confirmations. A row changes
--- only if its number is still the one that was read.
+-- control: pauses, rate limits and TTLs, the relays' confirmations and warnings, and a
+-- consumer's name and positions in its broker. A row changes only if its number is still the
+-- one that was read.
 CREATE TABLE IF NOT EXISTS "Odd ""x"""."order_control" (
     kind   text   COLLATE "C" NOT NULL,
     name   text   COLLATE "C" NOT NULL,
@@ -315,7 +320,8 @@ CREATE TABLE IF NOT EXISTS "Odd ""x"""."order_control" (
     value  text   NOT NULL,
     PRIMARY KEY (kind, name)
 ) WITH (
-    -- Every poll reads the table, and a pace updates it ten times a second. See lane.
+    -- Every poll reads the table, and a rate limit updates it about ten times a second. See
+    -- lane.
     fillfactor = 50,
     autovacuum_vacuum_scale_factor = 0,
     autovacuum_vacuum_threshold = 1000,

@@ -9,9 +9,10 @@
 -- The payload is the last column, so that reading the others of a row never
 -- walks through the pages of a large one.
 
--- Messages that are ready to go, and nothing else. Producers insert, the relay
--- deletes. AUTOINCREMENT, because without it SQLite gives the number of a deleted
--- row to the next one, and seq is what order is kept by.
+-- Messages that are ready to go, and nothing else. Producers insert rows and relays delete
+-- them. Relays also insert delayed messages that are due, and operators replay and discard.
+-- AUTOINCREMENT, because without it SQLite gives the number of a deleted row to the next one,
+-- and seq is what order is kept by.
 CREATE TABLE {ready} (
     seq          INTEGER PRIMARY KEY AUTOINCREMENT,
     lane         INTEGER NOT NULL,
@@ -91,7 +92,8 @@ CREATE INDEX {name:parked_id} ON {parked} (id);
 -- A delayed id waits once.
 CREATE UNIQUE INDEX {name:parked_scheduled_id} ON {parked} (id) WHERE state = 'scheduled';
 
--- What was published or discarded. Settling appends, purging deletes by age.
+-- Published, discarded and expired messages, kept for the retention period. An expired
+-- message has the outcome discarded.
 CREATE TABLE {done} (
     pos          INTEGER PRIMARY KEY AUTOINCREMENT,
     lane         INTEGER NOT NULL,
@@ -132,7 +134,8 @@ INSERT INTO {lane} (lane)
 WITH RECURSIVE numbers (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM numbers WHERE n + 1 < {lanes})
 SELECT n FROM numbers;
 
--- What consumers have processed.
+-- The ids of the messages that each consumer has received or handled, and its notes about
+-- them.
 CREATE TABLE {inbox} (
     consumer    TEXT    NOT NULL,
     message_id  TEXT    NOT NULL,

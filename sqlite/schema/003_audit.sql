@@ -1,7 +1,7 @@
 -- Version 3: the audit, which keeps what operators did.
 --
--- Nothing here changes or deletes a row: what is older than you must keep, delete. Run
--- it in one transaction.
+-- The outbox never changes or deletes these rows, so delete old ones yourself. Run it in one
+-- transaction.
 
 -- An action has two rows with one id: that it begins, and how it ended.
 CREATE TABLE {audit} (

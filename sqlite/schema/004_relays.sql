@@ -1,4 +1,5 @@
--- Version 4: running relays, so that an operator can tell an idle relay from none.
+-- Version 4: running relays. Status lists them, a pause waits for them, and relays read them
+-- to find each other.
 --
 -- Programs also run without this step. Run it in one transaction.
 

@@ -1,4 +1,6 @@
--- Version 6: the last report of each receiver, as JSON. Only status displays read it.
+-- Version 6: the last report of each consumer instance, as JSON. Status shows the reports.
+-- Consumers read them to count their instances, and to recall where they started and what
+-- they have read.
 --
 -- Programs also run without this step. Run it in one transaction.
 

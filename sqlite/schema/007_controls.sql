@@ -1,4 +1,5 @@
--- Version 7: operators' pauses, paces and longest ages, and what relays note about them.
+-- Version 7: pauses, rate limits and TTLs, the relays' confirmations and warnings, and a
+-- consumer's name and positions in its broker.
 --
 -- Programs also run without this step. Run it in one transaction.
 

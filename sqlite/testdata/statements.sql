@@ -11,9 +11,10 @@
 -- The payload is the last column, so that reading the others of a row never
 -- walks through the pages of a large one.
 
--- Messages that are ready to go, and nothing else. Producers insert, the relay
--- deletes. AUTOINCREMENT, because without it SQLite gives the number of a deleted
--- row to the next one, and seq is what order is kept by.
+-- Messages that are ready to go, and nothing else. Producers insert rows and relays delete
+-- them. Relays also insert delayed messages that are due, and operators replay and discard.
+-- AUTOINCREMENT, because without it SQLite gives the number of a deleted row to the next one,
+-- and seq is what order is kept by.
 CREATE TABLE "order ""x""" (
     seq          INTEGER PRIMARY KEY AUTOINCREMENT,
     lane         INTEGER NOT NULL,
@@ -93,7 +94,8 @@ CREATE INDEX "order ""x""_parked_id" ON "order ""x""_parked" (id);
 -- A delayed id waits once.
 CREATE UNIQUE INDEX "order ""x""_parked_scheduled_id" ON "order ""x""_parked" (id) WHERE state = 'scheduled';
 
--- What was published or discarded. Settling appends, purging deletes by age.
+-- Published, discarded and expired messages, kept for the retention period. An expired
+-- message has the outcome discarded.
 CREATE TABLE "order ""x""_done" (
     pos          INTEGER PRIMARY KEY AUTOINCREMENT,
     lane         INTEGER NOT NULL,
@@ -134,7 +136,8 @@ INSERT INTO "order ""x""_lane" (lane)
 WITH RECURSIVE numbers (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM numbers WHERE n + 1 < 11)
 SELECT n FROM numbers;
 
--- What consumers have processed.
+-- The ids of the messages that each consumer has received or handled, and its notes about
+-- them.
 CREATE TABLE "order ""x""_inbox" (
     consumer    TEXT    NOT NULL,
     message_id  TEXT    NOT NULL,
@@ -188,8 +191,8 @@ UPDATE "order ""x""_meta" SET version = 2;
 
 -- Version 3: the audit, which keeps what operators did.
 --
--- Nothing here changes or deletes a row: what is older than you must keep, delete. Run
--- it in one transaction.
+-- The outbox never changes or deletes these rows, so delete old ones yourself. Run it in one
+-- transaction.
 
 -- An action has two rows with one id: that it begins, and how it ended.
 CREATE TABLE "order ""x""_audit" (
@@ -216,7 +219,8 @@ UPDATE "order ""x""_meta" SET version = 3;
 
 -- schema version 4: running relays
 
--- Version 4: running relays, so that an operator can tell an idle relay from none.
+-- Version 4: running relays. Status lists them, a pause waits for them, and relays read them
+-- to find each other.
 --
 -- Programs also run without this step. Run it in one transaction.
 
@@ -244,7 +248,9 @@ UPDATE "order ""x""_meta" SET outbox_id = randomblob(16), step = 5;
 
 -- schema version 6: receivers
 
--- Version 6: the last report of each receiver, as JSON. Only status displays read it.
+-- Version 6: the last report of each consumer instance, as JSON. Status shows the reports.
+-- Consumers read them to count their instances, and to recall where they started and what
+-- they have read.
 --
 -- Programs also run without this step. Run it in one transaction.
 
@@ -258,7 +264,8 @@ UPDATE "order ""x""_meta" SET step = 6;
 
 -- schema version 7: controls
 
--- Version 7: operators' pauses, paces and longest ages, and what relays note about them.
+-- Version 7: pauses, rate limits and TTLs, the relays' confirmations and warnings, and a
+-- consumer's name and positions in its broker.
 --
 -- Programs also run without this step. Run it in one transaction.
 

@@ -1,7 +1,7 @@
 -- The outbox, version 1.
 --
--- A message is in exactly one of three tables: ready (to be published), parked (waiting) or
--- done (published or discarded). A named schema must exist before this file runs.
+-- A message moves between three tables: ready (to be published), parked (waiting) or done
+-- (published, discarded or expired). A named schema must exist before this file runs.
 -- `outbox schema --grants` prints the privileges that each role needs.
 --
 -- To run this file by hand, put SET XACT_ABORT ON and BEGIN TRANSACTION before it and
@@ -19,7 +19,7 @@
 -- meta: one row.
 CREATE TABLE {meta} (
     one      int          NOT NULL DEFAULT 1,
-    -- The version of this schema.
+    -- The version of this schema, up to 3. Later versions are in the column step.
     version  int          NOT NULL,
     -- The number of lanes. The checks below use the same number.
     lanes    int          NOT NULL,
@@ -29,7 +29,8 @@ CREATE TABLE {meta} (
     CONSTRAINT {name:meta_one} CHECK (one = 1)
 );
 
--- ready: messages to publish. Producers insert rows and relays delete them. Rows are never
+-- ready: messages to publish. Producers insert rows and relays delete them. Relays also
+-- insert delayed messages that are due, and operators replay and discard. Rows are never
 -- updated.
 CREATE TABLE {ready} (
     lane         int            NOT NULL,
@@ -88,7 +89,8 @@ CREATE TABLE {parked} (
     blocking     int             NOT NULL DEFAULT 0,
     -- Publish attempts that failed.
     attempts     int             NOT NULL DEFAULT 0,
-    -- When a scheduled or retry message is due.
+    -- When a scheduled or retry message is due. From the year 2110 on, it waits for a pause
+    -- or a rate limit.
     available_at datetime2(6)    NULL,
     -- The last error.
     reason       varbinary(2000) NULL,
@@ -125,8 +127,8 @@ CREATE UNIQUE NONCLUSTERED INDEX {name:parked_id} ON {parked} (id, twin) WITH (A
 
 ALTER TABLE {parked} SET (LOCK_ESCALATION = DISABLE);
 
--- done: published and discarded messages, kept for the retention period. Rows are added in
--- time order and purged oldest first.
+-- done: published, discarded and expired messages, kept for the retention period. An expired
+-- message has the outcome discarded. Rows are added in time order and purged oldest first.
 CREATE TABLE {done} (
     done_at      datetime2(6)    NOT NULL DEFAULT SYSUTCDATETIME(),
     pos          bigint          IDENTITY (1, 1) NOT NULL,
@@ -174,8 +176,9 @@ WITH digit (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM digit WHERE n < 31)
 INSERT INTO {lane} (lane)
 SELECT a.n * 32 + b.n FROM digit AS a CROSS JOIN digit AS b WHERE a.n * 32 + b.n < {lanes};
 
--- inbox: the messages that each consumer has handled. The key holds the SHA-256 of each
--- text, because index keys are limited to 900 bytes and ignore trailing zero bytes.
+-- inbox: the ids of the messages that each consumer has received or handled, and its notes
+-- about them. The key holds the SHA-256 of each text, because index keys are limited to 900
+-- bytes and ignore trailing zero bytes.
 CREATE TABLE {inbox} (
     consumer_hash binary(32)      NOT NULL,
     message_hash  binary(32)      NOT NULL,

@@ -1,9 +1,10 @@
 -- The outbox, step 4: running relays.
 --
--- This step is optional: without it, status cannot list idle relays. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 
--- relay: one row for each running relay.
+-- relay: one row for each running relay. Status lists them, a pause waits for them, and
+-- relays read them to find each other.
 CREATE TABLE {relay} (
     owner      varbinary(255) NOT NULL,
     seen_at    datetime2(6)   NOT NULL,

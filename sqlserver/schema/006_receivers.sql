@@ -1,9 +1,11 @@
--- The outbox, step 6: the reports of receivers.
+-- The outbox, step 6: the reports of consumers.
 --
--- This step is optional: without it, status cannot list receivers. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 
--- receiver: the last report of each receiver, as JSON.
+-- receiver: the last report of each consumer instance, as JSON. Status shows the reports.
+-- Consumers read them to count their instances, and to recall where they started and what
+-- they have read.
 CREATE TABLE {receiver} (
     owner   varbinary(255)  NOT NULL,
     report  varbinary(2000) NOT NULL,

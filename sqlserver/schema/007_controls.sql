@@ -1,10 +1,11 @@
--- The outbox, step 7: pauses, paces and longest ages.
+-- The outbox, step 7: pauses, rate limits, TTLs and consumers' positions.
 --
--- This step is optional: without it, none of the three can be set. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 
--- control: operators' rules, the bookings of each pace, and relays' confirmations. Each
--- change to a row changes its number.
+-- control: pauses, rate limits and TTLs, the relays' confirmations and warnings, and a
+-- consumer's name and positions in its broker. A row changes only if its number is still the
+-- one that was read.
 CREATE TABLE {control} (
     kind   varbinary(16)   NOT NULL,
     name   varbinary(128)  NOT NULL,
