@@ -4,20 +4,64 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Grants implements [dialect.Granter].
-func (s *store) Grants() string {
-	return s.name(sqlstore.Script(files, "schema/grants.sql")) +
-		"\n-- The routines are optional, so each is granted only if it exists. Run these statements in one session.\n" + plainSessionSQL + ";\n" +
-		s.grantRoutine("enqueue", "producer") + s.grantRoutine("enqueue_bytes", "producer") +
-		s.grantRoutine("cancel", "producer") + s.grantRoutine("inbox_record", "consumer") +
+func (s *store) Grants() string { return s.tableGrants(nil) + s.routineGrants(nil) }
+
+// GrantsTo implements [optional.RoleGranter].
+func (s *store) GrantsTo(o optional.GrantOptions) (string, error) {
+	to, err := sqlstore.NewGrantees(o.Names, quoteGrantee)
+	if err != nil {
+		return "", err
+	}
+	if o.Plain {
+		return s.tableGrants(to), nil
+	}
+	return s.tableGrants(to) + s.routineGrants(to), nil
+}
+
+// quoteGrantee quotes NAME or USER@HOST. The host follows the last @, because a user's name may have one too.
+func quoteGrantee(name string) (string, error) {
+	at := strings.LastIndex(name, "@")
+	if at < 0 {
+		return quoteAccountPart(name, 128)
+	}
+	user, err := quoteAccountPart(name[:at], 128) // MariaDB's limit; MySQL itself refuses more than 32 characters
+	if err != nil {
+		return "", fmt.Errorf("has a user that %w", err)
+	}
+	host, err := quoteAccountPart(name[at+1:], 255)
+	if err != nil {
+		return "", fmt.Errorf("has a host that %w", err)
+	}
+	return user + "@" + host, nil
+}
+
+// quoteAccountPart quotes a user or a host. The mysql client would take a backslash for a command.
+func quoteAccountPart(part string, limit int) (string, error) {
+	return quote(part), sqlstore.CheckGrantee(part, limit, `\`)
+}
+
+func (s *store) tableGrants(to sqlstore.Grantees) string {
+	return to.Fill(sqlstore.Script(files, "schema/grants.sql"), s.name)
+}
+
+func (s *store) routineGrants(to sqlstore.Grantees) string {
+	return "\n-- The routines are optional, so each is granted only if it exists. Run these statements in one session.\n" +
+		plainSessionSQL + ";\n" + noNewUsersSQL + ";\n" +
+		s.grantRoutine("enqueue", to.Of("producer")) + s.grantRoutine("enqueue_bytes", to.Of("producer")) +
+		s.grantRoutine("cancel", to.Of("producer")) + s.grantRoutine("inbox_record", to.Of("consumer")) +
 		restoreSessionSQL + ";\n"
 }
 
+// noNewUsersSQL restores one mode after plainSessionSQL. Without it, MariaDB creates a misspelled grantee, with no password.
+const noNewUsersSQL = `SET SESSION sql_mode = IF(FIND_IN_SET('NO_AUTO_CREATE_USER', @outbox_sql_mode), 'NO_AUTO_CREATE_USER', '')`
+
 // grantRoutine returns the statements that let a role call a routine, if it exists.
-func (s *store) grantRoutine(suffix, role string) string {
+func (s *store) grantRoutine(suffix, grantee string) string {
 	// Double quotes let a DBA replace the role with 'user'@'host'.
 	literal := func(text string) string {
 		return `"` + strings.NewReplacer(`\`, `\\`, `"`, `""`, "\n", `\n`).Replace(text) + `"`
@@ -30,5 +74,5 @@ func (s *store) grantRoutine(suffix, role string) string {
     FROM information_schema.routines WHERE routine_schema = %s AND routine_name = %s AND routine_comment LIKE 'outbox routine%%' LIMIT 1), 'DO 0');
 PREPARE outbox_grant FROM @outbox_grant;
 EXECUTE outbox_grant;
-`, literal("GRANT EXECUTE ON PROCEDURE "+s.object(suffix)+" TO outbox_"+role), schema, literal(s.tables.Prefix+"_"+suffix))
+`, literal("GRANT EXECUTE ON PROCEDURE "+s.object(suffix)+" TO "+grantee), schema, literal(s.tables.Prefix+"_"+suffix))
 }

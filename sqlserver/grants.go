@@ -4,29 +4,52 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Grants implements [dialect.Granter].
-func (s *store) Grants() string {
-	return s.name(sqlstore.Script(files, "schema/grants.sql")) +
-		"\n-- The routines are optional, so each is granted only if it exists. VIEW DEFINITION lets migrate see that it is current.\n" +
-		s.grantRoutine("enqueue", "producer") + s.grantRoutine("enqueue_bytes", "producer") +
-		s.grantRoutine("cancel", "producer") + s.grantRoutine("inbox_record", "consumer")
+func (s *store) Grants() string { return s.tableGrants(nil) + s.routineGrants(nil) }
+
+// GrantsTo implements [optional.RoleGranter].
+func (s *store) GrantsTo(o optional.GrantOptions) (string, error) {
+	to, err := sqlstore.NewGrantees(o.Names, quoteGrantee)
+	if err != nil {
+		return "", err
+	}
+	if o.Plain {
+		return s.tableGrants(to), nil
+	}
+	return s.tableGrants(to) + s.routineGrants(to), nil
+}
+
+// quoteGrantee quotes a user or role. sqlcmd would take $( for a variable.
+func quoteGrantee(name string) (string, error) {
+	return quote(name), sqlstore.CheckGrantee(name, 128, "$(")
+}
+
+func (s *store) tableGrants(to sqlstore.Grantees) string {
+	return to.Fill(sqlstore.Script(files, "schema/grants.sql"), s.name)
+}
+
+func (s *store) routineGrants(to sqlstore.Grantees) string {
+	return "\n-- The routines are optional, so each is granted only if it exists. VIEW DEFINITION lets migrate see that it is current.\n" +
+		s.grantRoutine(to, "enqueue", "producer") + s.grantRoutine(to, "enqueue_bytes", "producer") +
+		s.grantRoutine(to, "cancel", "producer") + s.grantRoutine(to, "inbox_record", "consumer")
 }
 
 // grantRoutine returns the statements that let one role call a routine and every role see it. They skip a user's
 // procedure of the same name.
-func (s *store) grantRoutine(suffix, caller string) string {
+func (s *store) grantRoutine(to sqlstore.Grantees, suffix, caller string) string {
 	var b strings.Builder
 	name := sqlstore.Object(s.tables, quote, suffix)
-	for _, role := range []string{"producer", "relay", "operator", "consumer"} {
+	for _, role := range optional.Roles {
 		rights := "VIEW DEFINITION"
 		if role == caller {
 			rights = "EXECUTE, " + rights
 		}
-		fmt.Fprintf(&b, "IF CHARINDEX(N'outbox routine, ', OBJECT_DEFINITION(OBJECT_ID(%s, N'P'))) > 0\n    GRANT %s ON OBJECT::%s TO outbox_%s;\n",
-			literal(name), rights, name, role)
+		fmt.Fprintf(&b, "IF CHARINDEX(N'outbox routine, ', OBJECT_DEFINITION(OBJECT_ID(%s, N'P'))) > 0\n    GRANT %s ON OBJECT::%s TO %s;\n",
+			literal(name), rights, name, to.Of(role))
 	}
 	return b.String()
 }

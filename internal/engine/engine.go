@@ -51,6 +51,7 @@ type Engine struct {
 	Sweeper           dialect.Sweeper
 	Waker             dialect.Waker
 	Intake            optional.Intake
+	RoleGranter       optional.RoleGranter
 	RoutineHost       optional.RoutineHost
 	Searcher          optional.Searcher
 	Staller           optional.Staller
@@ -101,6 +102,7 @@ func New(d dialect.Dialect, s dialect.Store) *Engine {
 	e.Reviser, _ = dialect.As[dialect.Reviser](s)
 	e.Sweeper, _ = dialect.As[dialect.Sweeper](s)
 	e.Waker, _ = dialect.As[dialect.Waker](s)
+	e.RoleGranter, _ = dialect.As[optional.RoleGranter](s)
 	e.RoutineHost, _ = dialect.As[optional.RoutineHost](s)
 	e.Searcher, _ = dialect.As[optional.Searcher](s)
 	e.Staller, _ = dialect.As[optional.Staller](s)

@@ -1,6 +1,6 @@
 -- The minimum privileges of four roles on one outbox. Run this after migrating, as a user
 -- who may grant them. Give users their roles and activate them with SET DEFAULT ROLE.
--- First create the roles, or users with the same names:
+-- The users or roles must exist. With the default names, which --role changes:
 --
 --     CREATE ROLE outbox_producer, outbox_relay, outbox_operator, outbox_consumer;
 --
@@ -18,7 +18,7 @@ GRANT SELECT, INSERT, UPDATE ON {revision} TO outbox_producer;
 -- Only with Cancel.
 GRANT SELECT (pos, id, state), DELETE ON {parked} TO outbox_producer;
 
--- relay: claims, publishes, settles, surfaces what is due, and purges done.
+-- relay: publishes messages, and purges done.
 GRANT SELECT, UPDATE (purge_at) ON {meta} TO outbox_relay;
 GRANT SELECT, INSERT, DELETE ON {ready} TO outbox_relay;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {parked} TO outbox_relay;
@@ -42,7 +42,7 @@ GRANT SELECT ON {inbox} TO outbox_operator;
 -- The audit log is append-only.
 GRANT SELECT, INSERT ON {audit} TO outbox_operator;
 
--- consumer: the inbox, and its purge. A receiver, with or without handlers, also needs the role relay.
+-- consumer: the inbox, and its purge. Package consumer and `outbox receive` also need the relay role.
 GRANT SELECT, INSERT, DELETE ON {inbox} TO outbox_consumer;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {receiver} TO outbox_consumer;
 -- Only with revisions.

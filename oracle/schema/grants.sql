@@ -1,6 +1,5 @@
--- The least privileges of four roles on one outbox, to be run after migrate by a
--- user who may grant them. The roles are there before; users are given one or more
--- of them. A user of the same name does as well:
+-- The least privileges of four roles on one outbox. Run this after migrate, as a user who may grant them.
+-- The users or roles must exist. With the default names, which --role changes:
 --
 --     CREATE ROLE outbox_producer;
 --     CREATE ROLE outbox_relay;
@@ -19,8 +18,8 @@
 -- To let relays and operators notice a counter that is behind, also grant them SELECT on
 -- the sequences that ALL_TAB_IDENTITY_COLS lists for these tables.
 
--- producer: services that enqueue, with the library or with a plain INSERT. What it
--- reads are the number of lanes and, to check the schema at its start, the lanes.
+-- producer: services that enqueue, with the library or with a plain INSERT. It reads
+-- meta and lane to check the schema at startup.
 GRANT INSERT ON {ready} TO outbox_producer;
 GRANT INSERT ON {parked} TO outbox_producer;
 GRANT SELECT ON {meta} TO outbox_producer;
@@ -30,7 +29,7 @@ GRANT SELECT, INSERT, UPDATE ON {revision} TO outbox_producer;
 -- Only with Cancel.
 GRANT SELECT, DELETE ON {parked} TO outbox_producer;
 
--- relay: claims, publishes, settles, surfaces what is due, and purges done.
+-- relay: publishes messages, and purges done.
 GRANT SELECT, UPDATE (purge_at) ON {meta} TO outbox_relay;
 GRANT SELECT, INSERT, DELETE ON {ready} TO outbox_relay;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {parked} TO outbox_relay;
@@ -45,7 +44,7 @@ GRANT SELECT ON {meta} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON {ready} TO outbox_operator;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {parked} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON {done} TO outbox_operator;
--- Only for erase.
+-- Only for erase and undo.
 GRANT UPDATE (reason, headers, payload, payload_empty) ON {done} TO outbox_operator;
 GRANT SELECT ON {lane} TO outbox_operator;
 GRANT SELECT ON {relay} TO outbox_operator;
@@ -53,10 +52,10 @@ GRANT SELECT ON {receiver} TO outbox_operator;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {control} TO outbox_operator;
 -- Needed only for find.
 GRANT SELECT ON {inbox} TO outbox_operator;
--- What was written is not changed.
+-- The audit log is append-only.
 GRANT SELECT, INSERT ON {audit} TO outbox_operator;
 
--- consumer: the inbox, and its purge. A receiver, with or without handlers, also needs the role relay.
+-- consumer: the inbox, and its purge. Package consumer and `outbox receive` also need the relay role.
 GRANT SELECT, INSERT, DELETE ON {inbox} TO outbox_consumer;
 GRANT SELECT, INSERT, DELETE ON {receiver} TO outbox_consumer;
 -- Only with revisions.

@@ -1,7 +1,6 @@
 -- grants --
--- The least privileges of four roles on one outbox, to be run after migrate by a
--- user who may grant them. The roles are there before; users are given one or more
--- of them. A user of the same name does as well:
+-- The least privileges of four roles on one outbox. Run this after migrate, as a user who may grant them.
+-- The users or roles must exist. With the default names, which --role changes:
 --
 --     CREATE ROLE outbox_producer;
 --     CREATE ROLE outbox_relay;
@@ -20,8 +19,8 @@
 -- To let relays and operators notice a counter that is behind, also grant them SELECT on
 -- the sequences that ALL_TAB_IDENTITY_COLS lists for these tables.
 
--- producer: services that enqueue, with the library or with a plain INSERT. What it
--- reads are the number of lanes and, to check the schema at its start, the lanes.
+-- producer: services that enqueue, with the library or with a plain INSERT. It reads
+-- meta and lane to check the schema at startup.
 GRANT INSERT ON "Odd x"."ORDER" TO outbox_producer;
 GRANT INSERT ON "Odd x"."ORDER_PARKED" TO outbox_producer;
 GRANT SELECT ON "Odd x"."ORDER_META" TO outbox_producer;
@@ -31,7 +30,7 @@ GRANT SELECT, INSERT, UPDATE ON "Odd x"."ORDER_REVISION" TO outbox_producer;
 -- Only with Cancel.
 GRANT SELECT, DELETE ON "Odd x"."ORDER_PARKED" TO outbox_producer;
 
--- relay: claims, publishes, settles, surfaces what is due, and purges done.
+-- relay: publishes messages, and purges done.
 GRANT SELECT, UPDATE (purge_at) ON "Odd x"."ORDER_META" TO outbox_relay;
 GRANT SELECT, INSERT, DELETE ON "Odd x"."ORDER" TO outbox_relay;
 GRANT SELECT, INSERT, UPDATE, DELETE ON "Odd x"."ORDER_PARKED" TO outbox_relay;
@@ -46,7 +45,7 @@ GRANT SELECT ON "Odd x"."ORDER_META" TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON "Odd x"."ORDER" TO outbox_operator;
 GRANT SELECT, INSERT, UPDATE, DELETE ON "Odd x"."ORDER_PARKED" TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON "Odd x"."ORDER_DONE" TO outbox_operator;
--- Only for erase.
+-- Only for erase and undo.
 GRANT UPDATE (reason, headers, payload, payload_empty) ON "Odd x"."ORDER_DONE" TO outbox_operator;
 GRANT SELECT ON "Odd x"."ORDER_LANE" TO outbox_operator;
 GRANT SELECT ON "Odd x"."ORDER_RELAY" TO outbox_operator;
@@ -54,10 +53,10 @@ GRANT SELECT ON "Odd x"."ORDER_RECEIVER" TO outbox_operator;
 GRANT SELECT, INSERT, UPDATE, DELETE ON "Odd x"."ORDER_CONTROL" TO outbox_operator;
 -- Needed only for find.
 GRANT SELECT ON "Odd x"."ORDER_INBOX" TO outbox_operator;
--- What was written is not changed.
+-- The audit log is append-only.
 GRANT SELECT, INSERT ON "Odd x"."ORDER_AUDIT" TO outbox_operator;
 
--- consumer: the inbox, and its purge. A receiver, with or without handlers, also needs the role relay.
+-- consumer: the inbox, and its purge. Package consumer and `outbox receive` also need the relay role.
 GRANT SELECT, INSERT, DELETE ON "Odd x"."ORDER_INBOX" TO outbox_consumer;
 GRANT SELECT, INSERT, DELETE ON "Odd x"."ORDER_RECEIVER" TO outbox_consumer;
 -- Only with revisions.

@@ -1,18 +1,15 @@
--- The least privileges of four roles on one outbox, to be run by the owner of its
--- tables after migrate. The roles are there before; programs log in as users that
--- are granted one or more of them:
+-- The least privileges of four roles on one outbox. Run this after migrate, as the tables' owner.
+-- The users or roles must exist. With the default names, which --role changes:
 --
 --     CREATE ROLE outbox_producer NOLOGIN;
 --     CREATE ROLE outbox_relay    NOLOGIN;
 --     CREATE ROLE outbox_operator NOLOGIN;
 --     CREATE ROLE outbox_consumer NOLOGIN;
 --
--- Roles belong to all databases of the server, so two outboxes that are granted to the
--- same ones share them: rename the roles here where they must not. To migrate takes the
--- owner, who creates and alters the tables.
+-- Roles belong to the whole server. To keep two outboxes apart, give each its own.
 
--- producer: services that enqueue, with the library or with a plain INSERT. What it
--- reads are the number of lanes and, to check the schema at its start, the lanes.
+-- producer: services that enqueue, with the library or with a plain INSERT. It reads
+-- meta and lane to check the schema at startup.
 GRANT INSERT ON {ready}, {parked} TO outbox_producer;
 GRANT SELECT ON {meta}, {lane} TO outbox_producer;
 -- Only with revisions.
@@ -20,8 +17,7 @@ GRANT SELECT, INSERT, UPDATE ON {revision} TO outbox_producer;
 -- Only with Cancel.
 GRANT SELECT (id, state), DELETE ON {parked} TO outbox_producer;
 
--- relay: claims, publishes, settles, surfaces what is due, and purges done. To lock
--- a row takes a right to update, which on done is that of one column.
+-- relay: publishes messages, and purges done. It needs UPDATE on one column of done to lock rows.
 GRANT SELECT ON {meta}, {ready}, {parked}, {done}, {lane} TO outbox_relay;
 GRANT INSERT, DELETE ON {ready} TO outbox_relay;
 GRANT INSERT, UPDATE, DELETE ON {parked} TO outbox_relay;
@@ -45,10 +41,10 @@ GRANT INSERT, UPDATE, DELETE ON {parked} TO outbox_operator;
 GRANT INSERT, UPDATE (reason, headers, payload), DELETE ON {done} TO outbox_operator;
 GRANT UPDATE (owner) ON {lane} TO outbox_operator;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {control} TO outbox_operator;
--- What was written is not changed.
+-- The audit log is append-only.
 GRANT SELECT, INSERT ON {audit} TO outbox_operator;
 
--- consumer: the inbox, and its purge. A receiver, with or without handlers, also needs the role relay.
+-- consumer: the inbox, and its purge. Package consumer and `outbox receive` also need the relay role.
 GRANT SELECT, INSERT, UPDATE (recorded_at), DELETE ON {inbox} TO outbox_consumer;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {receiver} TO outbox_consumer;
 -- Only with revisions.

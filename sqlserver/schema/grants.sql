@@ -1,6 +1,6 @@
 -- The least privileges of four roles on one outbox. Run this after migrate, in the tables'
--- database, as a user who may grant them. First create the roles, or users with these
--- names. A user may have several roles:
+-- database, as a user who may grant them. A user may have several roles.
+-- The users or roles must exist. With the default names, which --role changes:
 --
 --     CREATE ROLE outbox_producer;
 --     CREATE ROLE outbox_relay;
@@ -29,7 +29,7 @@ GRANT VIEW DEFINITION ON OBJECT::{audit} TO outbox_producer;
 -- Only with Cancel.
 GRANT SELECT (pos, id, twin), DELETE ON OBJECT::{parked} TO outbox_producer;
 
--- relay: claims, publishes, settles, surfaces what is due, and purges done.
+-- relay: publishes messages, and purges done.
 GRANT SELECT ON OBJECT::{meta} TO outbox_relay;
 GRANT UPDATE (purge_at) ON OBJECT::{meta} TO outbox_relay;
 GRANT SELECT, INSERT, DELETE ON OBJECT::{ready} TO outbox_relay;
@@ -49,7 +49,7 @@ GRANT SELECT ON OBJECT::{meta} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON OBJECT::{ready} TO outbox_operator;
 GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::{parked} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON OBJECT::{done} TO outbox_operator;
--- Needed only for erase.
+-- Needed only for erase and undo.
 GRANT UPDATE (reason, headers, payload) ON OBJECT::{done} TO outbox_operator;
 GRANT SELECT ON OBJECT::{lane} TO outbox_operator;
 GRANT SELECT ON OBJECT::{relay} TO outbox_operator;
@@ -62,7 +62,7 @@ GRANT SELECT, INSERT ON OBJECT::{audit} TO outbox_operator;
 GRANT VIEW DEFINITION ON OBJECT::{revision} TO outbox_operator;
 GRANT VIEW DEFINITION ON OBJECT::{progress} TO outbox_operator;
 
--- consumer: the inbox, and its purge. A receiver, with or without handlers, also needs the role relay.
+-- consumer: the inbox, and its purge. Package consumer and `outbox receive` also need the relay role.
 GRANT SELECT, INSERT, DELETE ON OBJECT::{inbox} TO outbox_consumer;
 GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::{receiver} TO outbox_consumer;
 -- Needed only with revisions.

@@ -1,8 +1,8 @@
 -- step 1: the outbox --
 -- The outbox, version 1.
 --
--- A message is in exactly one of three tables: ready (to be published), parked (waiting) or
--- done (published or discarded). A named schema must exist before this file runs.
+-- A message moves between three tables: ready (to be published), parked (waiting) or done
+-- (published, discarded or expired). A named schema must exist before this file runs.
 -- `outbox schema --grants` prints the privileges that each role needs.
 --
 -- To run this file by hand, put SET XACT_ABORT ON and BEGIN TRANSACTION before it and
@@ -20,7 +20,7 @@
 -- meta: one row.
 CREATE TABLE [a]]b[].[]]]]; -- '_meta] (
     one      int          NOT NULL DEFAULT 1,
-    -- The version of this schema.
+    -- The version of this schema, up to 3. Later versions are in the column step.
     version  int          NOT NULL,
     -- The number of lanes. The checks below use the same number.
     lanes    int          NOT NULL,
@@ -30,7 +30,8 @@ CREATE TABLE [a]]b[].[]]]]; -- '_meta] (
     CONSTRAINT []]]]; -- '_meta_one] CHECK (one = 1)
 );
 
--- ready: messages to publish. Producers insert rows and relays delete them. Rows are never
+-- ready: messages to publish. Producers insert rows and relays delete them. Relays also
+-- insert delayed messages that are due, and operators replay and discard. Rows are never
 -- updated.
 CREATE TABLE [a]]b[].[]]]]; -- '] (
     lane         int            NOT NULL,
@@ -89,7 +90,8 @@ CREATE TABLE [a]]b[].[]]]]; -- '_parked] (
     blocking     int             NOT NULL DEFAULT 0,
     -- Publish attempts that failed.
     attempts     int             NOT NULL DEFAULT 0,
-    -- When a scheduled or retry message is due.
+    -- When a scheduled or retry message is due. From the year 2110 on, it waits for a pause
+    -- or a rate limit.
     available_at datetime2(6)    NULL,
     -- The last error.
     reason       varbinary(2000) NULL,
@@ -126,8 +128,8 @@ CREATE UNIQUE NONCLUSTERED INDEX []]]]; -- '_parked_id] ON [a]]b[].[]]]]; -- '_p
 
 ALTER TABLE [a]]b[].[]]]]; -- '_parked] SET (LOCK_ESCALATION = DISABLE);
 
--- done: published and discarded messages, kept for the retention period. Rows are added in
--- time order and purged oldest first.
+-- done: published, discarded and expired messages, kept for the retention period. An expired
+-- message has the outcome discarded. Rows are added in time order and purged oldest first.
 CREATE TABLE [a]]b[].[]]]]; -- '_done] (
     done_at      datetime2(6)    NOT NULL DEFAULT SYSUTCDATETIME(),
     pos          bigint          IDENTITY (1, 1) NOT NULL,
@@ -175,8 +177,9 @@ WITH digit (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM digit WHERE n < 31)
 INSERT INTO [a]]b[].[]]]]; -- '_lane] (lane)
 SELECT a.n * 32 + b.n FROM digit AS a CROSS JOIN digit AS b WHERE a.n * 32 + b.n < 11;
 
--- inbox: the messages that each consumer has handled. The key holds the SHA-256 of each
--- text, because index keys are limited to 900 bytes and ignore trailing zero bytes.
+-- inbox: the ids of the messages that each consumer has received or handled, and its notes
+-- about them. The key holds the SHA-256 of each text, because index keys are limited to 900
+-- bytes and ignore trailing zero bytes.
 CREATE TABLE [a]]b[].[]]]]; -- '_inbox] (
     consumer_hash binary(32)      NOT NULL,
     message_hash  binary(32)      NOT NULL,
@@ -260,10 +263,11 @@ UPDATE [a]]b[].[]]]]; -- '_meta] SET version = 3 WHERE version = 2;
 -- step 4: running relays --
 -- The outbox, step 4: running relays.
 --
--- This step is optional: without it, status cannot list idle relays. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 
--- relay: one row for each running relay.
+-- relay: one row for each running relay. Status lists them, a pause waits for them, and
+-- relays read them to find each other.
 CREATE TABLE [a]]b[].[]]]]; -- '_relay] (
     owner      varbinary(255) NOT NULL,
     seen_at    datetime2(6)   NOT NULL,
@@ -293,12 +297,14 @@ ALTER TABLE [a]]b[].[]]]]; -- '_meta] DROP COLUMN step;
 ALTER TABLE [a]]b[].[]]]]; -- '_meta] ADD step int NULL CONSTRAINT []]]]; -- '_meta_step] DEFAULT 5 WITH VALUES;
 
 -- step 6: receivers --
--- The outbox, step 6: the reports of receivers.
+-- The outbox, step 6: the reports of consumers.
 --
--- This step is optional: without it, status cannot list receivers. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 
--- receiver: the last report of each receiver, as JSON.
+-- receiver: the last report of each consumer instance, as JSON. Status shows the reports.
+-- Consumers read them to count their instances, and to recall where they started and what
+-- they have read.
 CREATE TABLE [a]]b[].[]]]]; -- '_receiver] (
     owner   varbinary(255)  NOT NULL,
     report  varbinary(2000) NOT NULL,
@@ -316,13 +322,14 @@ ALTER TABLE [a]]b[].[]]]]; -- '_meta] DROP COLUMN step;
 ALTER TABLE [a]]b[].[]]]]; -- '_meta] ADD step int NULL CONSTRAINT []]]]; -- '_meta_step] DEFAULT 6 WITH VALUES;
 
 -- step 7: controls --
--- The outbox, step 7: pauses, paces and longest ages.
+-- The outbox, step 7: pauses, rate limits, TTLs and consumers' positions.
 --
--- This step is optional: without it, none of the three can be set. Afterwards, run the
--- output of `outbox schema --grants` again.
+-- Programs also run without this step. Afterwards, run the output of `outbox schema --grants`
+-- again.
 
--- control: operators' rules, the bookings of each pace, and relays' confirmations. Each
--- change to a row changes its number.
+-- control: pauses, rate limits and TTLs, the relays' confirmations and warnings, and a
+-- consumer's name and positions in its broker. A row changes only if its number is still the
+-- one that was read.
 CREATE TABLE [a]]b[].[]]]]; -- '_control] (
     kind   varbinary(16)   NOT NULL,
     name   varbinary(128)  NOT NULL,
@@ -342,8 +349,8 @@ ALTER TABLE [a]]b[].[]]]]; -- '_meta] ADD step int NULL CONSTRAINT []]]]; -- '_m
 
 -- grants --
 -- The least privileges of four roles on one outbox. Run this after migrate, in the tables'
--- database, as a user who may grant them. First create the roles, or users with these
--- names. A user may have several roles:
+-- database, as a user who may grant them. A user may have several roles.
+-- The users or roles must exist. With the default names, which --role changes:
 --
 --     CREATE ROLE outbox_producer;
 --     CREATE ROLE outbox_relay;
@@ -372,7 +379,7 @@ GRANT VIEW DEFINITION ON OBJECT::[a]]b[].[]]]]; -- '_audit] TO outbox_producer;
 -- Only with Cancel.
 GRANT SELECT (pos, id, twin), DELETE ON OBJECT::[a]]b[].[]]]]; -- '_parked] TO outbox_producer;
 
--- relay: claims, publishes, settles, surfaces what is due, and purges done.
+-- relay: publishes messages, and purges done.
 GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_meta] TO outbox_relay;
 GRANT UPDATE (purge_at) ON OBJECT::[a]]b[].[]]]]; -- '_meta] TO outbox_relay;
 GRANT SELECT, INSERT, DELETE ON OBJECT::[a]]b[].[]]]]; -- '] TO outbox_relay;
@@ -392,7 +399,7 @@ GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_meta] TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON OBJECT::[a]]b[].[]]]]; -- '] TO outbox_operator;
 GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_parked] TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_done] TO outbox_operator;
--- Needed only for erase.
+-- Needed only for erase and undo.
 GRANT UPDATE (reason, headers, payload) ON OBJECT::[a]]b[].[]]]]; -- '_done] TO outbox_operator;
 GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_lane] TO outbox_operator;
 GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_relay] TO outbox_operator;
@@ -405,7 +412,7 @@ GRANT SELECT, INSERT ON OBJECT::[a]]b[].[]]]]; -- '_audit] TO outbox_operator;
 GRANT VIEW DEFINITION ON OBJECT::[a]]b[].[]]]]; -- '_revision] TO outbox_operator;
 GRANT VIEW DEFINITION ON OBJECT::[a]]b[].[]]]]; -- '_progress] TO outbox_operator;
 
--- consumer: the inbox, and its purge. A receiver, with or without handlers, also needs the role relay.
+-- consumer: the inbox, and its purge. Package consumer and `outbox receive` also need the relay role.
 GRANT SELECT, INSERT, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_inbox] TO outbox_consumer;
 GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_receiver] TO outbox_consumer;
 -- Needed only with revisions.

@@ -36,20 +36,28 @@ push, drop tables that your models lack. With those, give the outbox a schema of
 own instead: run outbox migrate --schema NAME.
 
 With --grants it instead prints the least privileges for four roles: producer, relay,
-operator and consumer. --partition-done day adds a final step that partitions the
-table of done messages.`,
+operator and consumer. --role gives them all to one existing user; on MySQL, write
+USER@HOST. Add --plain unless you call the routines or use Citus.
+
+--partition-done day adds a final step that partitions the table of done messages.`,
 	Examples: `
   outbox schema --engine postgres --lanes 32 > outbox.sql
   outbox schema --engine postgres --lanes 32 --from 2 > upgrade.sql
   outbox schema --engine mysql --tool goose > 001_outbox.sql
   outbox schema --engine mysql --routines --tool goose > 002_routines.sql
-  outbox schema --engine mysql --grants`,
-	FlagGroups: []cli.FlagGroup{{Title: "Script flags", Names: "engine tool from routines grants partition-done"}},
+  outbox schema --engine mysql --grants
+  outbox schema --engine postgres --grants --plain --role orders-api`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "Script flags", Names: "engine tool from routines grants partition-done"},
+		{Title: "Grant flags", Names: "plain role producer-role relay-role operator-role consumer-role"},
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var t database.Target
 		t.Flags(fs)
 		name := fs.String("engine", "", "the `engine`: "+strings.Join(database.EngineNames(), ", ")+"; default: that of the DSN")
 		grants := fs.Bool("grants", false, "print the GRANT statements instead")
+		var grantOptions grantFlags
+		grantOptions.define(fs)
 		routines := fs.Bool("routines", false, "print the routines for other languages instead")
 		tool := fs.String("tool", "", "the migration `tool` to write for: "+strings.Join(sqlroutine.Tools, ", "))
 		from := fs.Int("from", 0, "only the steps after this `version` of the schema")
@@ -57,6 +65,8 @@ table of done messages.`,
 		asJSON := fs.Bool("json", false, "print a JSON array of steps: version, name, sql")
 		return func(_ context.Context, p *cli.Process) error {
 			switch {
+			case grantOptions.given() && !*grants:
+				return cli.Usagef("--plain and role names need --grants")
 			case *routines && (*grants || *from != 0 || *partition):
 				return cli.Usagef("routines are a step of their own: leave out --grants, --from and --partition-done")
 			case *tool != "" && !slices.Contains(sqlroutine.Tools, *tool):
@@ -69,7 +79,7 @@ table of done messages.`,
 			case err != nil:
 				return err
 			case *grants:
-				return printGrants(p, e, store, *asJSON)
+				return printGrants(p, e, store, grantOptions, *asJSON)
 			case *routines:
 				return printRoutines(p, e, store, *tool, *asJSON)
 			}
@@ -150,16 +160,6 @@ func stepsScript(steps []dialect.Step, tool string) string {
 		return sqlroutine.AlembicSteps(script.String())
 	}
 	return script.String()
-}
-
-func printGrants(p *cli.Process, e database.Engine, store *engine.Engine, asJSON bool) error {
-	if store.Granter == nil && e.File == nil {
-		return cli.Usagef("%s has no script of grants", e.Name)
-	}
-	if store.Granter == nil {
-		return cli.Usagef("%s has no users to grant anything to: use file permissions instead", e.Name)
-	}
-	return printScript(p, store.Granter.Grants(), asJSON)
 }
 
 func printRoutines(p *cli.Process, e database.Engine, store *engine.Engine, tool string, asJSON bool) error {

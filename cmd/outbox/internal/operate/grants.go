@@ -1,0 +1,68 @@
+package operate
+
+import (
+	"errors"
+	"flag"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/optional"
+)
+
+// grantFlags holds the flags that go with schema --grants.
+type grantFlags struct {
+	plain bool
+	names map[string]string // by flag
+}
+
+func (g *grantFlags) define(fs *flag.FlagSet) {
+	g.names = map[string]string{}
+	fs.BoolVar(&g.plain, "plain", false, "print only GRANT statements, without the blocks for the routines and Citus")
+	g.defineName(fs, "role", "the `name` of a user or role that gets the privileges of all four roles")
+	for _, role := range optional.Roles {
+		g.defineName(fs, role+"-role", "the `name` of the "+role+"'s user or role; default: --role, or outbox_"+role)
+	}
+}
+
+func (g *grantFlags) defineName(fs *flag.FlagSet, flagName, usage string) {
+	fs.Func(flagName, usage, func(name string) error {
+		if _, ok := g.names[flagName]; ok {
+			return errors.New("it takes one name: print the grants once for each user")
+		}
+		g.names[flagName] = name
+		return nil
+	})
+}
+
+func (g *grantFlags) given() bool { return g.plain || len(g.names) > 0 }
+
+func (g *grantFlags) options() optional.GrantOptions {
+	names := map[string]string{}
+	for _, role := range optional.Roles {
+		for _, flagName := range []string{"role", role + "-role"} {
+			if name, ok := g.names[flagName]; ok {
+				names[role] = name
+			}
+		}
+	}
+	return optional.GrantOptions{Names: names, Plain: g.plain}
+}
+
+func printGrants(p *cli.Process, e database.Engine, store *engine.Engine, flags grantFlags, asJSON bool) error {
+	switch {
+	case store.Granter == nil && e.File == nil:
+		return cli.Usagef("%s has no script of grants", e.Name)
+	case store.Granter == nil:
+		return cli.Usagef("%s has no users to grant anything to: use file permissions instead", e.Name)
+	case !flags.given():
+		return printScript(p, store.Granter.Grants(), asJSON)
+	case store.RoleGranter == nil:
+		return cli.Usagef("%s has a fixed script of grants: leave out --plain and the role names", e.Name)
+	}
+	script, err := store.RoleGranter.GrantsTo(flags.options())
+	if err != nil {
+		return cli.Usage(err)
+	}
+	return printScript(p, script, asJSON)
+}
