@@ -92,16 +92,16 @@ func (l Limits) withDefaults() (Limits, error) {
 		case *v == 0:
 			*v = def
 		case *v < 0:
-			errs = append(errs, fmt.Errorf("limits: %s is %d: give a number of bytes above 0", name, *v))
+			errs = append(errs, fmt.Errorf("Config.Limits.%s must be positive, got %d", name, *v))
 		case most > 0 && *v > most:
-			errs = append(errs, fmt.Errorf("limits: %s is %d: the column holds at most %d bytes", name, *v, most))
+			errs = append(errs, fmt.Errorf("Config.Limits.%s must be at most %d, the size of its column, got %d", name, most, *v))
 		}
 	}
-	set("payload", &l.Payload, defaultPayload, 0)
-	set("headers", &l.Headers, defaultHeaders, 0)
-	set("key", &l.Key, maxKey, maxKey)
-	set("topic", &l.Topic, maxTopic, maxTopic)
-	set("type", &l.Type, maxType, maxType)
+	set("Payload", &l.Payload, defaultPayload, 0)
+	set("Headers", &l.Headers, defaultHeaders, 0)
+	set("Key", &l.Key, maxKey, maxKey)
+	set("Topic", &l.Topic, maxTopic, maxTopic)
+	set("Type", &l.Type, maxType, maxType)
 	return l, errors.Join(errs...)
 }
 

@@ -72,7 +72,7 @@ func TestLimitsAreConfigurable(t *testing.T) {
 	}
 	defer db.Close()
 	_, err = outbox.New(db, sqlite.New(), outbox.Config{Lanes: -1, Limits: outbox.Limits{Key: 5000, Payload: -1}})
-	for _, want := range []string{"key", "payload", "lanes"} {
+	for _, want := range []string{"Config.Limits.Key", "Config.Limits.Payload", "lanes"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v does not name %s", err, want)
 		}

@@ -99,13 +99,13 @@ func New(db *sql.DB, d dialect.Dialect, cfg Config) (*Outbox, error) {
 	o := &Outbox{engineHolder: engine.Hold(e), engine: e, db: db, tables: tables, limits: limits, inject: cfg.Inject, logger: cfg.Logger}
 	if cfg.Notify {
 		if e.Waker == nil {
-			return nil, fmt.Errorf("new outbox: %w: notify is set, but %s cannot wake other processes: leave it out, polling finds every message", ErrInvalid, d.Name())
+			return nil, fmt.Errorf("new outbox: %w: Config.Notify is set, but %s cannot wake other processes: leave it out, polling finds every message", ErrInvalid, d.Name())
 		}
 		o.wakeups.remote = &notifier{waker: e.Waker, db: db}
 	}
 	if cfg.Revisions {
 		if e.Reviser == nil {
-			return nil, fmt.Errorf("new outbox: %w: revisions is set, but %s cannot count the messages of a key: leave it out, or give every message its Revision", ErrInvalid, d.Name())
+			return nil, fmt.Errorf("new outbox: %w: Config.Revisions is set, but %s cannot count the messages of a key: leave it out, or give every message its Revision", ErrInvalid, d.Name())
 		}
 		o.reviser = e.Reviser
 	}

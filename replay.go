@@ -1,11 +1,13 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/outbox-suite/outbox/internal/configerr"
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/shell"
@@ -204,11 +206,16 @@ func (o *Outbox) replayRequest(ctx context.Context, action string, f Filter, opt
 func (o *Outbox) replayOf(action string, f Filter, opts ReplayOptions) (q selection.Request, err error) {
 	q = selection.Request{Tables: o.tables, NewIDs: opts.NewIDs}
 	invalid := func(field, reason string) error { return &InvalidError{Field: field, Reason: reason} }
+	options := "ReplayOptions"
+	if action == ActionUndo {
+		options = "UndoOptions"
+	}
+	negative := cmp.Or(configerr.NotNegative(options+".Limit", opts.Limit), configerr.NotNegative(options+".Rate", opts.Rate))
 	switch {
 	case f.IsEmpty():
 		err = invalid("filter", "is empty: select messages by id, key, topic, type or time, or say all")
-	case opts.Limit < 0 || opts.Rate < 0:
-		err = invalid("limit and rate", "are numbers of messages: give 0 or more")
+	case negative != nil:
+		err = configerr.Reword(invalid("limit and rate", "are numbers of messages: give 0 or more"), negative.Error())
 	default:
 		q.Filter, err = f.forReplay()
 	}

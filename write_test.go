@@ -90,7 +90,7 @@ func TestRevisions(t *testing.T) {
 func TestRevisionsNeedAReviser(t *testing.T) {
 	o := open(t, outbox.Config{})
 	_, err := outbox.New(o.DB(), plain{sqlite.New()}, outbox.Config{Revisions: true})
-	if !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), "revisions") {
+	if !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), "Config.Revisions") {
 		t.Errorf("New returned %v, want ErrInvalid that mentions revisions", err)
 	}
 }

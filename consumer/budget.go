@@ -184,6 +184,6 @@ func (b *budget) warn(ctx context.Context, log *slog.Logger) {
 	}
 	_, u := b.size()
 	b.warned = time.Now()
-	log.WarnContext(ctx, "handlers wait for the pool: enlarge it, or find what holds its connections",
+	log.WarnContext(ctx, "handlers wait for a database connection: enlarge the pool, or find what holds its connections",
 		"connections", u.Size, "in_use", u.InUse, "handlers", b.running, "waiting", len(b.waiting))
 }

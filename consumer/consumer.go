@@ -160,11 +160,11 @@ type Consumer struct {
 // creates them if they are missing or too old. No producer may use that prefix. For other settings, use [New].
 func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Consumer, error) {
 	if strings.EqualFold(cfg.Name, outbox.DefaultPrefix) {
-		return nil, fmt.Errorf("open consumer: %w: the name %q is the prefix of outgoing messages: name the consumer after its service", outbox.ErrInvalid, cfg.Name)
+		return nil, fmt.Errorf("open consumer: %w: Config.Name %q is the prefix of outgoing messages: name the consumer after its service", outbox.ErrInvalid, cfg.Name)
 	}
 	o, err := outbox.New(db, d, outbox.Config{Prefix: cfg.Name, Logger: cfg.Logger})
 	if err != nil {
-		return nil, fmt.Errorf("open consumer: the name is the tables' prefix: %w", err)
+		return nil, fmt.Errorf("open consumer: Config.Name is the tables' prefix: %w", err)
 	}
 	cfg.Relay.InboxRetention = cmp.Or(cfg.Relay.InboxRetention, inboxRetention)
 	c, err := New(o, cfg)
@@ -192,17 +192,17 @@ func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Cons
 // must hold only this consumer's incoming messages, so give it its own prefix.
 func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if o == nil || cfg.Name == "" {
-		return nil, fmt.Errorf("new consumer: %w: outbox and name are required", outbox.ErrInvalid)
+		return nil, fmt.Errorf("new consumer: %w: an outbox and Config.Name are required", outbox.ErrInvalid)
 	}
 	if cfg.Name == frozen.Receipts {
-		return nil, fmt.Errorf("new consumer: %w: the name %q is reserved: choose another", outbox.ErrInvalid, cfg.Name)
+		return nil, fmt.Errorf("new consumer: %w: Config.Name %q is reserved: choose another", outbox.ErrInvalid, cfg.Name)
 	}
 	e := engine.Of(o)
 	if cfg.Revisions && (e.Reviser == nil || !e.Has.ContentViewer) {
-		return nil, fmt.Errorf("new consumer: %w: revisions is set, but %s does not support them: leave it out", outbox.ErrInvalid, o.Dialect().Name())
+		return nil, fmt.Errorf("new consumer: %w: Config.Revisions is set, but %s does not support them: leave it out", outbox.ErrInvalid, o.Dialect().Name())
 	}
 	if cfg.Revisions && cfg.Relay.OnDead == relay.PassKey {
-		return nil, fmt.Errorf("new consumer: %w: with revisions no message may pass a dead one: leave out Revisions or PassKey", outbox.ErrInvalid)
+		return nil, fmt.Errorf("new consumer: %w: Config.Relay.OnDead must not be PassKey with Config.Revisions, since no message may pass a dead letter", outbox.ErrInvalid)
 	}
 	if err := cfg.check(); err != nil {
 		return nil, fmt.Errorf("new consumer: %w: %w", outbox.ErrInvalid, err)
@@ -244,13 +244,13 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 func (c Config) check() error {
 	switch {
 	case len(c.Name) > inbox.MaxConsumer:
-		return fmt.Errorf("name has %d bytes: shorten it to %d", len(c.Name), inbox.MaxConsumer)
+		return fmt.Errorf("Config.Name must have at most %d bytes, got %d", inbox.MaxConsumer, len(c.Name))
 	case c.Concurrency < 0:
-		return fmt.Errorf("concurrency is %d: give a number above 0", c.Concurrency)
+		return fmt.Errorf("Config.Concurrency must be positive, got %d", c.Concurrency)
 	case c.UnknownWait < 0 && c.UnknownWait != NoWait:
-		return fmt.Errorf("unknown wait is %v: give a duration above 0, or NoWait", c.UnknownWait)
+		return fmt.Errorf("Config.UnknownWait must be positive or NoWait, got %v", c.UnknownWait)
 	}
-	return c.Handlers.check()
+	return c.Handlers.check("Config.Handlers")
 }
 
 func (c Config) withDefaults(o *outbox.Outbox, log *slog.Logger) Config {

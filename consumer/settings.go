@@ -43,20 +43,21 @@ const (
 	defaultBatchWait = 25 * time.Millisecond
 )
 
-func (s Settings) check() error {
+// check reports the invalid fields. Its errors call s by the given path.
+func (s Settings) check(path string) error {
 	var errs []error
-	for name, d := range map[string]time.Duration{"timeout": s.Timeout, "retry min": s.RetryMin, "retry max": s.RetryMax, "batch wait": s.BatchWait} {
+	for name, d := range map[string]time.Duration{"Timeout": s.Timeout, "RetryMin": s.RetryMin, "RetryMax": s.RetryMax, "BatchWait": s.BatchWait} {
 		if d != 0 && d < time.Millisecond {
-			errs = append(errs, fmt.Errorf("%s is %v: give at least 1ms", name, d))
+			errs = append(errs, fmt.Errorf("%s.%s must be at least 1ms, got %v", path, name, d))
 		}
 	}
-	for name, n := range map[string]int{"max attempts": s.MaxAttempts, "concurrency": s.Concurrency, "batch size": s.BatchSize} {
+	for name, n := range map[string]int{"MaxAttempts": s.MaxAttempts, "Concurrency": s.Concurrency, "BatchSize": s.BatchSize} {
 		if n < 0 {
-			errs = append(errs, fmt.Errorf("%s is %d: give a number above 0", name, n))
+			errs = append(errs, fmt.Errorf("%s.%s must be positive, got %d", path, name, n))
 		}
 	}
 	if s.RetryMax > 0 && s.RetryMax < s.RetryMin {
-		errs = append(errs, fmt.Errorf("retry max is %v: give at least retry min, %v", s.RetryMax, s.RetryMin))
+		errs = append(errs, fmt.Errorf("%s.RetryMax must be at least RetryMin (%v), got %v", path, s.RetryMin, s.RetryMax))
 	}
 	slices.SortFunc(errs, func(a, b error) int { return cmp.Compare(a.Error(), b.Error()) })
 	return errors.Join(errs...)
@@ -89,7 +90,7 @@ func (s Settings) or(d Settings) Settings {
 func (c *Consumer) Configure(messageType string, s Settings) {
 	c.beforeStart("Configure")
 	h := c.handlers[messageType]
-	err := s.check()
+	err := s.check("Settings")
 	switch {
 	case h == nil:
 		err = errors.New("it has no handler: call Handle first")

@@ -118,9 +118,9 @@ func TestWrongSettings(t *testing.T) {
 	f := newFixture(t, consumer.Config{})
 	for want, configure := range map[string]func(){
 		"call Handle first": func() { f.Configure("other", consumer.Settings{}) },
-		"timeout is 10ns":   func() { f.Configure(stepped.Type, consumer.Settings{Timeout: 10}) },
+		"Settings.Timeout must be at least 1ms, got 10ns": func() { f.Configure(stepped.Type, consumer.Settings{Timeout: 10}) },
 		"use HandleBatch":   func() { f.Configure(stepped.Type, consumer.Settings{BatchSize: 10}) },
-		"retry max":         func() { f.Configure(stepped.Type, consumer.Settings{RetryMin: time.Hour, RetryMax: time.Second}) },
+		"Settings.RetryMax": func() { f.Configure(stepped.Type, consumer.Settings{RetryMin: time.Hour, RetryMax: time.Second}) },
 	} {
 		func() {
 			defer func() {
@@ -132,9 +132,9 @@ func TestWrongSettings(t *testing.T) {
 		}()
 	}
 	for want, cfg := range map[string]consumer.Config{
-		"concurrency is -1":  {Concurrency: -1},
-		"max attempts is -1": {Handlers: consumer.Settings{MaxAttempts: -1}},
-		"or NoWait":          {UnknownWait: -time.Second},
+		"Config.Concurrency must be positive, got -1":            {Concurrency: -1},
+		"Config.Handlers.MaxAttempts must be positive":           {Handlers: consumer.Settings{MaxAttempts: -1}},
+		"Config.UnknownWait must be positive or NoWait, got -1s": {UnknownWait: -time.Second},
 	} {
 		cfg.Name = "billing"
 		if _, err := consumer.New(f.Outbox(), cfg); !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), want) {

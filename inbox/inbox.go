@@ -84,18 +84,18 @@ func New(d dialect.Dialect, cfg Config) (*Inbox, error) {
 	cfg.Prefix = cmp.Or(cfg.Prefix, defaultPrefix)
 	cfg.Tries = cmp.Or(cfg.Tries, once.Tries)
 	if cfg.Tries < 0 {
-		errs = append(errs, fmt.Errorf("tries is %d: give a number above 0", cfg.Tries))
+		errs = append(errs, fmt.Errorf("Config.Tries must be positive, got %d", cfg.Tries))
 	}
 	if cfg.TxOptions != nil && cfg.TxOptions.ReadOnly {
-		errs = append(errs, errors.New("tx options are read-only: the inbox writes, leave ReadOnly out"))
+		errs = append(errs, errors.New("Config.TxOptions must not be ReadOnly, since the inbox writes"))
 	}
 	cfg.MinRetention = cmp.Or(cfg.MinRetention, DefaultMinRetention)
 	if cfg.MinRetention < 0 {
-		errs = append(errs, fmt.Errorf("min retention is %v: give a duration above 0, longer than the broker redelivers", cfg.MinRetention))
+		errs = append(errs, fmt.Errorf("Config.MinRetention must be positive, and longer than the broker redelivers, got %v", cfg.MinRetention))
 	}
 	cfg.ResumeGrace = cmp.Or(cfg.ResumeGrace, defaultResumeGrace)
 	if cfg.ResumeGrace < 0 && cfg.ResumeGrace != NoGrace {
-		errs = append(errs, fmt.Errorf("resume grace is %v: give a duration above 0, or NoGrace", cfg.ResumeGrace))
+		errs = append(errs, fmt.Errorf("Config.ResumeGrace must be positive or NoGrace, got %v", cfg.ResumeGrace))
 	}
 	// The inbox has no lanes; any number that the engine accepts will do.
 	store, err := d.Bind(dialect.Tables{Schema: cfg.Schema, Prefix: cfg.Prefix, Lanes: 1})

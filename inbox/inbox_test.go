@@ -16,11 +16,11 @@ func TestNewRefuses(t *testing.T) {
 		t.Errorf("no dialect: got %v, want ErrInvalid", err)
 	}
 	for want, cfg := range map[string]inbox.Config{
-		"tries":         {Tries: -1},
-		"read-only":     {TxOptions: &sql.TxOptions{ReadOnly: true}},
-		"min retention": {MinRetention: -1},
-		"resume grace":  {ResumeGrace: -2},
-		"prefix":        {Prefix: strings.Repeat("x", 5000)},
+		"Config.Tries":        {Tries: -1},
+		"Config.TxOptions":    {TxOptions: &sql.TxOptions{ReadOnly: true}},
+		"Config.MinRetention": {MinRetention: -1},
+		"Config.ResumeGrace":  {ResumeGrace: -2},
+		"prefix":              {Prefix: strings.Repeat("x", 5000)},
 	} {
 		if _, err := inbox.New(sqlite.New(), cfg); !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want ErrInvalid about %q", err, want)

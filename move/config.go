@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/configerr"
 	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
@@ -55,12 +56,18 @@ func (c Config) withDefaults(to *outbox.Outbox) (Config, error) {
 	if c.OnProgress == nil {
 		c.OnProgress = func(Progress) {}
 	}
-	switch {
-	case len(c.Name) > MaxName || !validName.MatchString(c.Name):
-		return c, &outbox.InvalidError{Field: "name", Reason: fmt.Sprintf(
-			"is shown to every user of the source: give no DSN, but at most %d ASCII letters, digits, spaces and any of _-.,:/()[]", MaxName)}
-	case c.Forward < 0 || c.Grace < 0 || c.Wait < 0 || c.Batch < 0:
-		return c, &outbox.InvalidError{Field: "forward, grace, wait and batch", Reason: "must be 0 or more"}
+	if len(c.Name) > MaxName || !validName.MatchString(c.Name) {
+		reason := fmt.Sprintf("is shown to every user of the source: give no DSN, but at most %d ASCII letters, digits, spaces and any of _-.,:/()[]", MaxName)
+		return c, configerr.Reword(&outbox.InvalidError{Field: "name", Reason: reason}, "Config.Name "+reason)
+	}
+	negative := cmp.Or(
+		configerr.NotNegative("Config.Forward", c.Forward),
+		configerr.NotNegative("Config.Grace", c.Grace),
+		configerr.NotNegative("Config.Wait", c.Wait),
+		configerr.NotNegative("Config.Batch", c.Batch),
+	)
+	if negative != nil {
+		return c, configerr.Reword(&outbox.InvalidError{Field: "forward, grace, wait and batch", Reason: "must be 0 or more"}, negative.Error())
 	}
 	return c, nil
 }

@@ -139,16 +139,16 @@ func (c Config) withDefaults(prefix string) (Config, error) {
 		c.Owner = fmt.Sprintf("%.24s-%d-%08x", host, os.Getpid(), rand.Uint32())
 	}
 	if fit(c.Name, inbox.MaxConsumer) != c.Name {
-		errs = append(errs, fmt.Errorf("name is not text of at most %d bytes: choose another", inbox.MaxConsumer))
+		errs = append(errs, fmt.Errorf("Config.Name must be text of at most %d bytes", inbox.MaxConsumer))
 	}
 	if fit(c.Owner, maxOwner) != c.Owner {
-		errs = append(errs, fmt.Errorf("owner is not text of at most %d bytes: choose another", maxOwner))
+		errs = append(errs, fmt.Errorf("Config.Owner must be text of at most %d bytes", maxOwner))
 	}
 	if c.MaxBacklog < 0 {
-		errs = append(errs, fmt.Errorf("max backlog is %d: give a number of messages above 0", c.MaxBacklog))
+		errs = append(errs, fmt.Errorf("Config.MaxBacklog must be positive, got %d", c.MaxBacklog))
 	}
 	if c.MaxPayload < 1024 {
-		errs = append(errs, fmt.Errorf("max payload is %d: give at least 1024 bytes", c.MaxPayload))
+		errs = append(errs, fmt.Errorf("Config.MaxPayload must be at least 1024 bytes, got %d", c.MaxPayload))
 	}
 	return c, errors.Join(errs...)
 }

@@ -144,7 +144,7 @@ func (f *fixture) wantSteps(n int) {
 func TestNewRefuses(t *testing.T) {
 	o := outboxtest.New(t, outbox.Config{})
 	for want, cfg := range map[string]receive.Config{
-		"name": {Name: "\xff"}, "owner": {Owner: strings.Repeat("x", 129)}, "max backlog": {MaxBacklog: -1}, "max payload": {MaxPayload: 4},
+		"Config.Name": {Name: "\xff"}, "Config.Owner": {Owner: strings.Repeat("x", 129)}, "Config.MaxBacklog": {MaxBacklog: -1}, "Config.MaxPayload": {MaxPayload: 4},
 	} {
 		if _, err := receive.New(o, cfg); !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want ErrInvalid about %q", err, want)

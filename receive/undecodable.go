@@ -89,7 +89,7 @@ func (r *Receiver) noteUndecodable(ctx context.Context, m *outbox.Message) {
 	r.change(func(s *outbox.ReceiverState) {
 		if time.Since(r.undecodableAt) >= logEvery {
 			r.undecodableAt = time.Now()
-			r.log.WarnContext(ctx, "receiver cannot decode messages, and keeps them as dead", "topic", m.Topic, "reason", m.Headers[frozen.ReasonHeader], "so_far", s.Undecodable)
+			r.log.WarnContext(ctx, "receiver cannot decode messages, and keeps them as dead letters", "topic", m.Topic, "reason", m.Headers[frozen.ReasonHeader], "so_far", s.Undecodable)
 		}
 	})
 }

@@ -124,57 +124,63 @@ func (c Config) withDefaults() (Config, error) {
 	number := func(name string, v *int, def int) {
 		*v = cmp.Or(*v, def)
 		if *v < 0 {
-			errs = append(errs, fmt.Errorf("%s is %d: give a number above 0", name, *v))
+			errs = append(errs, fmt.Errorf("Config.%s must be positive, got %d", name, *v))
 		}
 	}
 	duration := func(name string, v *time.Duration, def, least time.Duration) {
 		*v = cmp.Or(*v, def)
 		if *v < least {
-			errs = append(errs, fmt.Errorf("%s is %v: give at least %v", name, *v, least))
+			errs = append(errs, fmt.Errorf("Config.%s must be at least %v, got %v", name, least, *v))
 		}
 	}
-	number("workers", &c.Workers, 4)
-	number("batch", &c.Batch, 500)
-	number("publish concurrency", &c.PublishConcurrency, 32)
-	number("publish size", &c.PublishSize, 500)
-	number("max attempts", &c.MaxAttempts, 20)
+	upperBound := func(pair string, v *time.Duration, def, lower time.Duration) {
+		*v = cmp.Or(*v, def)
+		if *v < lower {
+			errs = append(errs, fmt.Errorf("Config.%sMax must be at least Config.%sMin (%v), got %v", pair, pair, lower, *v))
+		}
+	}
+	number("Workers", &c.Workers, 4)
+	number("Batch", &c.Batch, 500)
+	number("PublishConcurrency", &c.PublishConcurrency, 32)
+	number("PublishSize", &c.PublishSize, 500)
+	number("MaxAttempts", &c.MaxAttempts, 20)
 	c.BatchBytes = cmp.Or(c.BatchBytes, 16<<20)
 	if c.BatchBytes < 0 {
-		errs = append(errs, fmt.Errorf("batch bytes is %d: give a number above 0", c.BatchBytes))
+		errs = append(errs, fmt.Errorf("Config.BatchBytes must be positive, got %d", c.BatchBytes))
 	}
-	duration("lease", &c.Lease, 15*time.Second, time.Second)
-	duration("turn", &c.Turn, 2*time.Second, time.Millisecond)
-	duration("poll min", &c.PollMin, 25*time.Millisecond, time.Millisecond)
-	duration("poll max", &c.PollMax, time.Second, c.PollMin)
-	duration("publish timeout", &c.PublishTimeout, handling.DefaultTimeout, time.Millisecond)
-	duration("retry min", &c.RetryMin, time.Second, time.Millisecond)
-	duration("retry max", &c.RetryMax, 5*time.Minute, c.RetryMin)
-	duration("breaker min", &c.BreakerMin, 500*time.Millisecond, time.Millisecond)
-	duration("breaker max", &c.BreakerMax, 30*time.Second, c.BreakerMin)
+	duration("Lease", &c.Lease, 15*time.Second, time.Second)
+	duration("Turn", &c.Turn, 2*time.Second, time.Millisecond)
+	duration("PollMin", &c.PollMin, 25*time.Millisecond, time.Millisecond)
+	upperBound("Poll", &c.PollMax, time.Second, c.PollMin)
+	duration("PublishTimeout", &c.PublishTimeout, handling.DefaultTimeout, time.Millisecond)
+	duration("RetryMin", &c.RetryMin, time.Second, time.Millisecond)
+	upperBound("Retry", &c.RetryMax, 5*time.Minute, c.RetryMin)
+	duration("BreakerMin", &c.BreakerMin, 500*time.Millisecond, time.Millisecond)
+	upperBound("Breaker", &c.BreakerMax, 30*time.Second, c.BreakerMin)
 	const longest = 30 * 24 * time.Hour // a cap that keeps multiples of a duration from overflowing
 	c.BreakerMin = min(c.BreakerMin, longest)
 	c.BreakerMax = min(c.BreakerMax, longest)
-	duration("purge every", &c.PurgeEvery, time.Minute, time.Second)
-	duration("grace", &c.Grace, 10*time.Second, time.Millisecond)
+	duration("PurgeEvery", &c.PurgeEvery, time.Minute, time.Second)
+	duration("Grace", &c.Grace, 10*time.Second, time.Millisecond)
 	if c.Heartbeat != NoHeartbeat {
-		duration("heartbeat", &c.Heartbeat, 10*time.Second, 100*time.Millisecond)
+		duration("Heartbeat", &c.Heartbeat, 10*time.Second, 100*time.Millisecond)
 	}
 	if c.InboxRetention != 0 {
-		duration("inbox retention", &c.InboxRetention, 0, minInboxRetention)
+		duration("InboxRetention", &c.InboxRetention, 0, minInboxRetention)
 	}
 	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
 	if c.Retention < 0 && c.Retention != NoRetention {
-		errs = append(errs, fmt.Errorf("retention is %v: give a duration above 0, or NoRetention to keep nothing", c.Retention))
+		errs = append(errs, fmt.Errorf("Config.Retention must be positive or NoRetention, got %v", c.Retention))
 	}
 	if c.OnDead != HoldKey && c.OnDead != PassKey {
-		errs = append(errs, fmt.Errorf("on dead is %d: use HoldKey or PassKey", c.OnDead))
+		errs = append(errs, fmt.Errorf("Config.OnDead must be HoldKey or PassKey, got %d", c.OnDead))
 	}
 	if c.Owner == "" {
 		host, _ := os.Hostname() // the owner is unique without it
 		c.Owner = fmt.Sprintf("%.64s-%d-%08x", host, os.Getpid(), rand.Uint32())
 	}
 	if len(c.Owner) > maxOwner {
-		errs = append(errs, fmt.Errorf("owner has %d bytes: shorten it to %d", len(c.Owner), maxOwner))
+		errs = append(errs, fmt.Errorf("Config.Owner must have at most %d bytes, got %d", maxOwner, len(c.Owner)))
 	}
 	if c.Observer == nil {
 		c.Observer = ObserverFunc(func(Event) {})

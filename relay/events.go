@@ -20,11 +20,15 @@ func (f ObserverFunc) Observe(e Event) { f(e) }
 
 // Observers returns an observer that passes each event to all observers, in order.
 func Observers(observers ...Observer) Observer {
-	return ObserverFunc(func(e Event) {
-		for _, o := range observers {
-			o.Observe(e)
-		}
-	})
+	return observerList(observers)
+}
+
+type observerList []Observer
+
+func (list observerList) Observe(e Event) {
+	for _, o := range list {
+		o.Observe(e)
+	}
 }
 
 // Event is one of the event types of this package. Slices are only valid

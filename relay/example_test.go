@@ -77,8 +77,8 @@ func ExampleNew() {
 	_, err = relay.New(o, broker, relay.Config{Workers: -1, Lease: time.Millisecond})
 	fmt.Println(err)
 	// Output:
-	// new relay: invalid: workers is -1: give a number above 0
-	// lease is 1ms: give at least 1s
+	// new relay: invalid: Config.Workers must be positive, got -1
+	// Config.Lease must be at least 1s, got 1ms
 }
 
 // An observer sees every outcome: here it counts what was settled.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -48,6 +49,7 @@ type Log struct {
 	limits   dialect.Limited
 	outage   outage
 	repeats  repeats
+	handles  atomic.Bool // the relay calls only a consumer's handlers
 }
 
 // NewLog returns a log for the relays of an outbox.
@@ -66,6 +68,26 @@ func NewLog(o *outbox.Outbox, cfg LogConfig) *Log {
 	}
 }
 
+// useConsumerWords makes the logs in an observer speak of a consumer and its handlers.
+func useConsumerWords(o Observer) {
+	switch o := o.(type) {
+	case *Log:
+		o.handles.Store(true)
+	case observerList:
+		for _, inner := range o {
+			useConsumerWords(inner)
+		}
+	}
+}
+
+// word returns the text for a producer's relay or that for a consumer.
+func (l *Log) word(producer, consumer string) string {
+	if l.handles.Load() {
+		return consumer
+	}
+	return producer
+}
+
 // Flush logs the counts of repeats that are not reported yet. Call it after a run that ends without being stopped.
 func (l *Log) Flush() { l.repeats.report(nil) }
 
@@ -76,7 +98,7 @@ func (l *Log) Observe(e Event) {
 	}
 	switch e := e.(type) {
 	case Started:
-		log(slog.LevelInfo, "relay started", "engine", l.engine, "owner", e.Owner)
+		log(slog.LevelInfo, l.word("relay started", "consumer started"), "engine", l.engine, "owner", e.Owner)
 	case Probed:
 		if e.Err != nil {
 			log(slog.LevelWarn, "broker is not ready, messages wait for it", "error", e.Err)
@@ -96,11 +118,12 @@ func (l *Log) Observe(e Event) {
 	case Pinned:
 		line := "a constraint keeps the message in the outbox: drop it, and refer to messages without a foreign key"
 		if batchsize.OverLimit(context.Background(), l.limits, e.Err) {
-			line = "the server's limit keeps the message in the outbox: end what locks its row, or raise the limit for the relay's user"
+			line = "the server's limit keeps the message in the outbox: end what locks its row, or raise the limit for the " + l.word("relay's user", "consumer's user")
 		}
 		l.repeats.add(lineKind{slog.LevelError, line, ""}, append(l.message(e.Message), "published", e.Published, "error", e.Err)...)
 	case Unlisted:
-		log(slog.LevelInfo, "status will not list this relay: migrate, and grant it the relay table", "error", shell.AddressError(e.Err, l.flags))
+		line := l.word("status will not list this relay", "status will not list this instance")
+		log(slog.LevelInfo, line+": migrate, and grant it the relay table", "error", shell.AddressError(e.Err, l.flags))
 	case Polled:
 		l.succeeded(false)
 		log(slog.LevelDebug, "polled", "lanes", e.Lanes, "took", e.Took)
@@ -115,7 +138,8 @@ func (l *Log) Observe(e Event) {
 		if l.keys { // a producer's own hash may reveal the key
 			args = append(args, "stored_hash", e.Stored)
 		}
-		l.repeats.add(lineKind{slog.LevelWarn, "message has a wrong key_hash, its key may be published out of order", ""}, args...)
+		line := "message has a wrong key_hash, its key may be " + l.word("published", "handled") + " out of order"
+		l.repeats.add(lineKind{slog.LevelWarn, line, ""}, args...)
 	case Failed:
 		level := slog.LevelWarn
 		if _, postponed := later(e.Err); postponed || untried(e.Err) || IsBackpressure(e.Err) {
@@ -132,26 +156,26 @@ func (l *Log) Observe(e Event) {
 	case Controlled:
 		l.controlled(e)
 	case Suspected: // never condensed: this may be the process's last line
-		log(slog.LevelWarn, "message may have ended a process, and is tried alone", append(l.message(e.Message), "type", e.Type)...)
+		log(slog.LevelWarn, "message may have crashed a process, and is retried alone", append(l.message(e.Message), "type", e.Type)...)
 	case Settled:
 		l.succeeded(true)
 		log(slog.LevelDebug, "settled", "lane", e.Lane, "published", e.Published, "held", e.Held, "failed", e.Failed,
 			"dead", e.Died, "shelved", e.Shelved, "expired", e.Expired, "took", e.Took, "latency", e.Latency)
 	case SettleRetried:
-		l.failed("settle failed, will be tried again", "settle", e.Err, "lane", e.Lane, "try", e.Try)
+		l.failed("saving delivery results failed, will be tried again", "settle", e.Err, "lane", e.Lane, "try", e.Try)
 	case ArchiveFailed:
-		l.repeats.add(lineKind{slog.LevelError, "messages were published but not kept in done", ""}, "lane", e.Lane, "messages", e.Messages, "error", e.Err)
+		line := l.word("messages were published but not kept for replay", "messages were handled but not kept for replay")
+		l.repeats.add(lineKind{slog.LevelError, line, ""}, "lane", e.Lane, "messages", e.Messages, "error", e.Err)
 	case LeaseLost:
 		l.repeats.add(lineKind{slog.LevelWarn, "lease lost", ""}, "lane", e.Lane, "epoch", e.Epoch, "accepted", e.Accepted)
 	case Released:
 		log(slog.LevelDebug, "lane released", "lane", e.Lane, "epoch", e.Epoch, "published", e.Published, "took", e.Took)
 	case BreakerOpened:
-		what, args := named(e.Destination, e.Topic, e.Class)
-		l.repeats.add(lineKind{slog.LevelWarn, what + " is left alone", ""}, append(args, "wait", e.Wait, "error", e.Err)...)
+		what, args := l.breaker(e.Destination, e.Topic, e.Class)
+		l.repeats.add(lineKind{slog.LevelWarn, "circuit breaker opened for " + what, ""}, append(args, "wait", e.Wait, "error", e.Err)...)
 	case BreakerClosed:
-		what, args := named(e.Destination, e.Topic, e.Class)
-		message := map[string]string{"topic": "topic is tried again", "destination": "destination is back"}[what]
-		l.repeats.add(lineKind{slog.LevelInfo, message, recovery}, args...)
+		what, args := l.breaker(e.Destination, e.Topic, e.Class)
+		l.repeats.add(lineKind{slog.LevelInfo, "circuit breaker closed for " + what, recovery}, args...)
 	case Purged:
 		level := slog.LevelInfo
 		if e.Messages+e.Partitions+e.Inbox == 0 {
@@ -161,7 +185,7 @@ func (l *Log) Observe(e Event) {
 	case Erred:
 		l.erred(e)
 	case Stopping:
-		log(slog.LevelInfo, "relay is stopping")
+		log(slog.LevelInfo, l.word("relay is stopping", "consumer is stopping"))
 	}
 	l.repeats.report(e)
 }
@@ -184,17 +208,18 @@ func (l *Log) attempted(e Attempted) {
 		}
 	}
 	if failed == 0 {
-		l.log.Debug("published", "lane", e.Lane, "messages", len(e.Messages), "took", e.Took)
+		l.log.Debug(l.word("published", "handled"), "lane", e.Lane, "messages", len(e.Messages), "took", e.Took)
 		return
 	}
-	l.log.Debug("publish failed", "lane", e.Lane, "messages", len(e.Messages), "failed", failed, "took", e.Took)
+	l.log.Debug(l.word("publish failed", "handler failed"), "lane", e.Lane, "messages", len(e.Messages), "failed", failed, "took", e.Took)
 	for _, err := range e.Errors {
 		if quota.IsExceeded(err) {
 			l.repeats.add(lineKind{slog.LevelWarn, "broker throttles the relay", ""}, "error", err)
 			return
 		}
 		if p, ok := errors.AsType[*PanicError](err); ok {
-			l.repeats.add(lineKind{slog.LevelError, "publisher panicked", ""}, "lane", e.Lane, "messages", len(e.Messages), "error", err, "stack", string(p.Stack))
+			line := l.word("publisher panicked", "handler panicked")
+			l.repeats.add(lineKind{slog.LevelError, line, ""}, "lane", e.Lane, "messages", len(e.Messages), "error", err, "stack", string(p.Stack))
 			return
 		}
 	}
@@ -203,7 +228,7 @@ func (l *Log) attempted(e Attempted) {
 // controlled logs the controls that are in force.
 func (l *Log) controlled(e Controlled) {
 	if len(e.Controls) == 0 {
-		l.log.Info("nothing is paused or paced any more")
+		l.log.Info("no pause, rate limit or TTL is in force")
 	}
 	for _, c := range e.Controls {
 		if c.Destination != "" && e.NoDestination {
@@ -223,7 +248,7 @@ func (l *Log) controlled(e Controlled) {
 		if c.MaxAge > 0 {
 			args = append(args, "max_age", c.MaxAge)
 		}
-		l.log.Info("control is in force", args...)
+		l.log.Info("pause, rate limit or TTL is in force", args...)
 	}
 }
 
@@ -290,16 +315,16 @@ func (l *Log) message(m Message) []any {
 // correlations are the headers that link the logs of several programs.
 var correlations = []string{"traceparent", "correlation-id", "correlation_id", "correlationid", "x-correlation-id"}
 
-// named returns whether a breaker belongs to a "topic" or a "destination", and a log attribute with its name, if any.
-func named(destination, topic, class string) (what string, args []any) {
+// breaker says what a circuit breaker covers, and returns the log attributes that name it, if any.
+func (l *Log) breaker(destination, topic, class string) (what string, args []any) {
 	if class != "" {
-		return "topic", []any{"topic", topic, "class", class}
+		return l.word("the topic", "the type"), []any{"topic", topic, "class", class}
 	}
 	if topic != "" {
-		return "topic", []any{"topic", topic}
+		return l.word("the topic", "the type"), []any{"topic", topic}
 	}
 	if destination != "" {
 		args = []any{"destination", destination}
 	}
-	return "destination", args
+	return l.word("the destination", "all handlers"), args
 }

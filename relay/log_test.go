@@ -57,9 +57,9 @@ func TestLog(t *testing.T) {
 		{relay.ArchiveFailed{Lane: 3, Messages: 6, Err: other}, slog.LevelError, map[string]any{"messages": 6.0}},
 		{relay.LeaseLost{Lane: 3, Epoch: 7, Accepted: 1}, slog.LevelWarn, map[string]any{"accepted": 1.0}},
 		{relay.Released{Lane: 3, Published: 8}, slog.LevelDebug, map[string]any{"published": 8.0}},
-		{relay.BreakerOpened{Err: other}, slog.LevelWarn, map[string]any{"msg": "destination is left alone", "destination": nil}},
+		{relay.BreakerOpened{Err: other}, slog.LevelWarn, map[string]any{"msg": "circuit breaker opened for the destination", "destination": nil}},
 		{relay.BreakerOpened{Destination: "a", Err: other}, slog.LevelWarn, map[string]any{"destination": "a"}},
-		{relay.BreakerOpened{Topic: "orders", Err: other}, slog.LevelWarn, map[string]any{"msg": "topic is left alone", "topic": "orders"}},
+		{relay.BreakerOpened{Topic: "orders", Err: other}, slog.LevelWarn, map[string]any{"msg": "circuit breaker opened for the topic", "topic": "orders"}},
 		{relay.BreakerClosed{Destination: "a"}, slog.LevelInfo, map[string]any{"destination": "a"}},
 		{relay.BreakerClosed{Topic: "orders"}, slog.LevelInfo, map[string]any{"topic": "orders"}},
 		{relay.Purged{Messages: 9}, slog.LevelInfo, map[string]any{"messages": 9.0}},
@@ -189,7 +189,7 @@ func TestLogOrdersRepeats(t *testing.T) {
 				t.Errorf("the log is %v, want it to end with %v", got, want)
 			}
 		}
-		const dead, paused, resumed = "message is dead", "topic is left alone", "topic is tried again"
+		const dead, paused, resumed = "message is dead", "circuit breaker opened for the topic", "circuit breaker closed for the topic"
 		died := func(topic string, err error) relay.Event {
 			return relay.Died{Message: relay.Message{Message: outbox.Message{Topic: topic}}, Err: err}
 		}
@@ -253,7 +253,7 @@ func TestLogEndsWithTheRecovery(t *testing.T) {
 	}
 	log.Observe(relay.BreakerClosed{})
 	log.Flush()
-	if !strings.Contains(text.String(), "repeats=2") || !strings.HasSuffix(text.String(), "destination is back\"\n") {
+	if !strings.Contains(text.String(), "repeats=2") || !strings.HasSuffix(text.String(), "circuit breaker closed for the destination\"\n") {
 		t.Errorf("the log is\n%swant the count of repeats, and then the recovery", &text)
 	}
 }

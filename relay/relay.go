@@ -96,11 +96,11 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 		return nil, fmt.Errorf("new relay: %w: %w", outbox.ErrInvalid, err)
 	}
 	if cfg.Listen && o.DB().Stats().MaxOpenConnections == 1 {
-		return nil, fmt.Errorf("new relay: %w: listen is set, but it needs a connection of its own and the pool has one: allow more, or leave it out", outbox.ErrInvalid)
+		return nil, fmt.Errorf("new relay: %w: Config.Listen is set, but it needs a connection of its own and the pool has one: allow more, or leave it out", outbox.ErrInvalid)
 	}
 	e := engine.Of(o)
 	if cfg.Listen && e.Waker == nil {
-		return nil, fmt.Errorf("new relay: %w: listen is set, but %s cannot wake other processes: leave it out, polling finds every message", outbox.ErrInvalid, o.Dialect().Name())
+		return nil, fmt.Errorf("new relay: %w: Config.Listen is set, but %s cannot wake other processes: leave it out, polling finds every message", outbox.ErrInvalid, o.Dialect().Name())
 	}
 	lanes := o.Tables().Lanes
 	r := &Relay{
@@ -120,6 +120,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	destinations, names := As[Destinations](p)
 	_, r.onlyHandles = As[consumerPublisher](p)
 	if r.onlyHandles {
+		useConsumerWords(cfg.Observer)
 		r.floors.SearchEvery = time.Second // handlers leave far fewer dead rows a second than a broker does
 	}
 	r.named = names || r.onlyHandles || cfg.Destination != ""

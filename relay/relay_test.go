@@ -1258,7 +1258,7 @@ func TestStartAndStopAreObserved(t *testing.T) {
 func TestConfigIsChecked(t *testing.T) {
 	o := newMemory(1).open(t)
 	_, err := relay.New(o, &broker{}, relay.Config{Workers: -1, Lease: time.Millisecond, Retention: -5, Listen: true})
-	for _, field := range []string{"workers", "lease", "retention"} {
+	for _, field := range []string{"Config.Workers", "Config.Lease", "Config.Retention"} {
 		if err == nil || !strings.Contains(err.Error(), field) {
 			t.Errorf("error %v does not name %s", err, field)
 		}

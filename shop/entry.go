@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/configerr"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -60,15 +61,15 @@ func (e *Entry) Check() error {
 	}
 	switch _, listens := e.Dialect.(dialect.Listener); {
 	case e.Name == "" || strings.Contains(e.Name, "/"):
-		err = errors.New("name is empty or has a slash: choose another")
+		err = errors.New("Entry.Name is empty or has a slash: choose another")
 	case e.Relay.UntilEmpty:
-		err = errors.New("until empty is set: call AwaitEmpty instead")
+		err = errors.New("Entry.Relay.UntilEmpty is set: call AwaitEmpty instead")
 	case e.Relay.Listen && !listens:
-		err = fmt.Errorf("listen is set, but %s cannot listen for many outboxes: leave it out", e.Dialect.Name())
+		err = fmt.Errorf("Entry.Relay.Listen is set, but %s cannot listen for many outboxes: leave it out", e.Dialect.Name())
 	case e.Sleep < 0 || e.WakeEvery < 0:
-		err = errors.New("sleep or wake every is negative: give a duration above 0")
+		err = cmp.Or(configerr.NotNegative("Entry.Sleep", e.Sleep), configerr.NotNegative("Entry.WakeEvery", e.WakeEvery))
 	case e.WakeEvery > 0 && e.Sleep == 0:
-		err = errors.New("wake every is set without sleep: give both, or neither")
+		err = errors.New("Entry.WakeEvery is set without Entry.Sleep: give both, or neither")
 	case e.isPattern():
 		_, err = e.finder()
 	default:

@@ -299,7 +299,7 @@ func (s *server) listen(ctx context.Context) {
 				}
 				failures++
 				if failures == 1 {
-					s.log().Warn("wake-ups are not heard, polling goes on", "error", err)
+					s.log().Warn("listening for notifications failed, polling continues", "error", err)
 				}
 				backoff.Sleep(call, backoff.Ceiling(failures, time.Second, 30*time.Second))
 			})

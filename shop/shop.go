@@ -28,6 +28,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/configerr"
 )
 
 // Config configures a [Shop]. The zero value works.
@@ -66,8 +67,13 @@ type Shop struct {
 
 // New returns a shop. It checks cfg and the entries, and does no I/O.
 func New(cfg Config, entries ...*Entry) (*Shop, error) {
-	if cfg.Connections < 0 || cfg.Active < 0 || cfg.FindEvery < 0 {
-		return nil, fmt.Errorf("new shop: %w: connections, active or find every is negative: give a value above 0", outbox.ErrInvalid)
+	err := errors.Join(
+		configerr.NotNegative("Config.Connections", cfg.Connections),
+		configerr.NotNegative("Config.Active", cfg.Active),
+		configerr.NotNegative("Config.FindEvery", cfg.FindEvery),
+	)
+	if err != nil {
+		return nil, fmt.Errorf("new shop: %w: %w", outbox.ErrInvalid, err)
 	}
 	cfg.Connections, cfg.Active = cmp.Or(cfg.Connections, 10), cmp.Or(cfg.Active, 64)
 	cfg.FindEvery, cfg.Logger = cmp.Or(cfg.FindEvery, 5*time.Second), cmp.Or(cfg.Logger, slog.Default())

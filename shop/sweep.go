@@ -270,7 +270,7 @@ func (m *Member) strike(err error) {
 	m.strikes++
 	m.grouped = false
 	m.rejoinAt = time.Now().Add(backoff.Ceiling(m.strikes, time.Second, time.Minute))
-	m.log.Debug("outbox is watched alone", "error", err)
+	m.log.Debug("outbox is polled separately", "error", err)
 }
 
 // visit serves a member that is in no group. It sends nothing to locked tables, where each

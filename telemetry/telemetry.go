@@ -85,14 +85,14 @@ func (c Config) withDefaults() (Config, error) {
 	duration := func(name string, v *time.Duration, def time.Duration) {
 		*v = cmp.Or(*v, def)
 		if *v < 0 {
-			errs = append(errs, fmt.Errorf("%s is %v: give a duration above 0", name, *v))
+			errs = append(errs, fmt.Errorf("Config.%s must be positive, got %v", name, *v))
 		}
 	}
-	duration("stats every", &c.StatsEvery, defaultStatsEvery)
-	duration("stats timeout", &c.StatsTimeout, defaultStatsTimeout)
+	duration("StatsEvery", &c.StatsEvery, defaultStatsEvery)
+	duration("StatsTimeout", &c.StatsTimeout, defaultStatsTimeout)
 	c.StatsLimit = cmp.Or(c.StatsLimit, defaultStatsLimit)
 	if c.StatsLimit < 0 {
-		errs = append(errs, fmt.Errorf("stats limit is %d: give a number above 0", c.StatsLimit))
+		errs = append(errs, fmt.Errorf("Config.StatsLimit must be positive, got %d", c.StatsLimit))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return c, fmt.Errorf("%w: %w", outbox.ErrInvalid, err)

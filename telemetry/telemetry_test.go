@@ -398,13 +398,13 @@ func TestInbox(t *testing.T) {
 func TestInvalidConfig(t *testing.T) {
 	ob := outboxtest.New(t, outbox.Config{})
 	for name, err := range map[string]error{
-		"stats every":   second(telemetry.New(telemetry.Config{StatsEvery: -1})),
-		"stats timeout": second(telemetry.WatchTables(ob, telemetry.Config{StatsTimeout: -1})),
-		"stats limit":   second(telemetry.WatchTables(ob, telemetry.Config{StatsLimit: -1})),
-		"outbox":        second(telemetry.WatchTables(nil, telemetry.Config{})),
-		"receiver":      second(telemetry.WatchReceiver(nil, telemetry.Config{})),
-		"consumer":      second(telemetry.WatchConsumer(nil, telemetry.Config{})),
-		"inbox":         second(telemetry.NewInbox(nil, telemetry.Config{})),
+		"Config.StatsEvery":   second(telemetry.New(telemetry.Config{StatsEvery: -1})),
+		"Config.StatsTimeout": second(telemetry.WatchTables(ob, telemetry.Config{StatsTimeout: -1})),
+		"Config.StatsLimit":   second(telemetry.WatchTables(ob, telemetry.Config{StatsLimit: -1})),
+		"outbox":              second(telemetry.WatchTables(nil, telemetry.Config{})),
+		"receiver":            second(telemetry.WatchReceiver(nil, telemetry.Config{})),
+		"consumer":            second(telemetry.WatchConsumer(nil, telemetry.Config{})),
+		"inbox":               second(telemetry.NewInbox(nil, telemetry.Config{})),
 	} {
 		if !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), name) {
 			t.Errorf("the error for a bad %s is %v, want an ErrInvalid that names it", name, err)

@@ -161,8 +161,8 @@ func charts(all []sample, viewable bool) []chart {
 	}
 	if viewable {
 		list = append(list,
-			draw("Settled into done", "one more sample is needed", perSecond, series{points: settled}),
-			draw("From enqueue to done", "nothing was settled lately, or done messages are not kept", seconds,
+			draw("Messages done", "one more sample is needed", perSecond, series{points: settled}),
+			draw("From enqueue to done", "no message was done lately, or done messages are not kept", seconds,
 				series{"median", median}, series{"95th percentile", slow}),
 		)
 	}

@@ -33,6 +33,19 @@ func TestConsumerOverview(t *testing.T) {
 	shop.sees(shop.lists("/", "b stalled, a ok"), "Stalled: no receiver works", "consumer billing: duplicates 2, undecodable 1")
 }
 
+func TestFullConsumer(t *testing.T) {
+	t.Parallel()
+	box := uitest.NewBox(t, 2)
+	id := uitest.Overfill(t, box)
+	c := client{t, uitest.NewPage(t, box, ui.Config{}), ""}
+	c.awaits("/", "Full: the backlog is at its limit", "See the errors", ">Instances<")
+	for _, path := range []string{"/parked", "/find?id=" + id.String()} {
+		text := c.get(path)
+		c.sees(text, "type is set aside")
+		c.misses(text, "topic is set aside")
+	}
+}
+
 func TestLossIsShown(t *testing.T) {
 	box := uitest.NewBox(t, 2)
 	uitest.Receive(t, box, "east", uitest.Source{Loss: &receive.Loss{ID: "1", Topic: "orders", Messages: 80, Reason: "<b>trimmed"}})

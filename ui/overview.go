@@ -36,6 +36,7 @@ type overviewData struct {
 	LaneAdvice  string
 	Consumer    statusreport.Consumer
 	Consumes    bool // the outbox has receivers or handlers
+	Words       statusreport.Words
 	Controls    controlsData
 	// Paused reports whether any scope is paused, and PausedAll whether the whole outbox is.
 	Paused, PausedAll bool
@@ -104,6 +105,13 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 		Findings: p.findings(problems, now, consumer), Warnings: append(warnings, shown.Warnings...), Database: found, Consumer: consumer,
 		Controls: shown, Paused: controls.Paused(), PausedAll: controls.PausedAll(),
 		Consumes: consumer.Exists() || p.doneWord(ctx) != outbox.Published,
+		Words:    statusreport.ReadWords(ctx, p.box),
+	}
+	for i, f := range data.Findings {
+		data.Findings[i].Text = data.Words.Finding(f.Text)
+	}
+	for i, warning := range data.Warnings {
+		data.Warnings[i] = data.Words.Finding(warning)
 	}
 	if engine.Of(p.box).Has.Viewer {
 		lanes, err := engine.Of(p.box).ViewLanes(ctx, p.box.DB())
@@ -150,7 +158,7 @@ func (p *Page) inspect(ctx context.Context) (found dialect.Inspection, problems,
 
 // consumer reads the receivers. The rest of the page works without them.
 func (p *Page) consumer(ctx context.Context) statusreport.Consumer {
-	c, err := statusreport.ReadConsumer(ctx, p.box)
+	c, err := statusreport.DiagnoseConsumer(ctx, p.box)
 	if err != nil {
 		c.Unknown = err.Error()
 	}
@@ -166,7 +174,7 @@ func (p *Page) findings(problems []string, now sample, c statusreport.Consumer) 
 		list = append(list, finding{Text: "Stalled: " + visible(shell.Address(c.Stall, p.flags()))})
 	}
 	if c.AtLimit != "" {
-		list = append(list, finding{Text: "Full: " + visible(c.AtLimit)})
+		list = append(list, finding{Text: "Full: " + visible(shell.Address(c.AtLimit, p.flags())) + ".", Where: "parked?state=retry", Link: "See the errors"})
 	}
 	for _, loss := range c.Losses {
 		list = append(list, finding{"Lost: " + visible(shell.Address(loss.Finding(), p.flags())) + ".", "parked?id=" + loss.ID.String(), "Look at the notice"})

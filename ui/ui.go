@@ -86,7 +86,7 @@ func New(box *outbox.Outbox, cfg Config) (*Page, error) {
 	}
 	s, err := newSite(cfg)
 	if s.auth.on() && !box.Audits() {
-		err = errors.Join(err, fmt.Errorf("%s keeps no audit, which actions require: leave token and password out", box.Dialect().Name()))
+		err = errors.Join(err, fmt.Errorf("%s keeps no audit, which actions require: leave out Config.Token and Config.Password", box.Dialect().Name()))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("new ui: %w", err)
@@ -122,32 +122,32 @@ func newSite(cfg Config) (site, error) {
 	var errs []error
 	if !strings.HasPrefix(s.path, "/") || !strings.HasSuffix(s.path, "/") || strings.ContainsAny(s.path, "{}?#% \\") ||
 		strings.TrimSuffix(path.Clean(s.path), "/")+"/" != s.path {
-		errs = append(errs, fmt.Errorf("path is %q: begin and end it with a slash, avoid empty and dot segments, and use plain characters", s.path))
+		errs = append(errs, fmt.Errorf("Config.Path must begin and end with a slash, and have only plain characters and no empty or dot segments, got %q", s.path))
 	}
 	switch {
 	case cfg.Token != "" && len(cfg.Token) < LeastToken:
-		errs = append(errs, fmt.Errorf("token has %d bytes: give at least %d, for example from `openssl rand -hex 32`", len(cfg.Token), LeastToken))
+		errs = append(errs, fmt.Errorf("Config.Token has %d bytes: give at least %d, for example from `openssl rand -hex 32`", len(cfg.Token), LeastToken))
 	case (cfg.User == "") != (cfg.Password == ""):
-		errs = append(errs, errors.New("user and password go together: give both or none"))
+		errs = append(errs, errors.New("Config.User and Config.Password go together: give both or none"))
 	case cfg.Password != "" && len(cfg.Password) < LeastPassword:
-		errs = append(errs, fmt.Errorf("password has %d bytes: give at least %d", len(cfg.Password), LeastPassword))
+		errs = append(errs, fmt.Errorf("Config.Password has %d bytes: give at least %d", len(cfg.Password), LeastPassword))
 	case strings.Contains(cfg.User, ":"):
-		errs = append(errs, errors.New("user contains a colon, which ends it in basic authentication: leave it out"))
+		errs = append(errs, errors.New("Config.User contains a colon, which ends it in basic authentication: leave it out"))
 	case len(cfg.User) > dialect.MaxWho:
-		errs = append(errs, fmt.Errorf("user has %d bytes: the audit keeps at most %d", len(cfg.User), dialect.MaxWho))
+		errs = append(errs, fmt.Errorf("Config.User has %d bytes: the audit keeps at most %d", len(cfg.User), dialect.MaxWho))
 	}
 	if cfg.AllowEdit && !s.auth.on() {
-		errs = append(errs, errors.New("editing needs a login: give a token, or a user and a password"))
+		errs = append(errs, errors.New("Config.AllowEdit needs a login: give a token, or a user and a password"))
 	}
 	for _, h := range cfg.Hosts {
 		name := strings.ToLower(strings.TrimSuffix(h, "."))
 		if name == "" || strings.ContainsAny(name, ":/@ ") {
-			errs = append(errs, fmt.Errorf("host is %q: give the name alone, without scheme and port", h))
+			errs = append(errs, fmt.Errorf("Config.Hosts takes names without scheme and port, got %q", h))
 		}
 		s.hosts = append(s.hosts, name)
 	}
 	if cfg.Sample < 0 {
-		errs = append(errs, fmt.Errorf("sample is %v: give a duration above 0", cfg.Sample))
+		errs = append(errs, fmt.Errorf("Config.Sample must be positive, got %v", cfg.Sample))
 	}
 	return s, errors.Join(errs...)
 }

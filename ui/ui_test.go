@@ -109,15 +109,15 @@ func TestNewRefuses(t *testing.T) {
 		cfg  ui.Config
 		want string
 	}{
-		"Path":      {ui.Config{Path: "/x"}, "end it with a slash"},
+		"Path":      {ui.Config{Path: "/x"}, "Config.Path must begin and end with a slash"},
 		"Pattern":   {ui.Config{Path: "/{x}/"}, "plain characters"},
 		"Token":     {ui.Config{Token: "short"}, "at least 16"},
 		"Password":  {ui.Config{User: "a", Password: "short"}, "at least 12"},
 		"UserAlone": {ui.Config{User: "a"}, "go together"},
 		"Colon":     {ui.Config{User: "a:b", Password: token}, "colon"},
-		"Host":      {ui.Config{Hosts: []string{"https://x"}}, "the name alone"},
+		"Host":      {ui.Config{Hosts: []string{"https://x"}}, "Config.Hosts"},
 		"Edit":      {ui.Config{AllowEdit: true}, "needs a login"},
-		"Sample":    {ui.Config{Sample: -1}, "above 0"},
+		"Sample":    {ui.Config{Sample: -1}, "Config.Sample must be positive"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := ui.New(box, c.cfg)
@@ -688,7 +688,7 @@ func TestFigures(t *testing.T) {
 // Paths that cannot be routed are refused.
 func TestPaths(t *testing.T) {
 	for _, path := range []string{"//", "/a//b/", "/a/../b/", "/./", "a/", "/a"} {
-		if _, err := ui.New(uitest.NewBox(t, 1), ui.Config{Path: path}); err == nil || !strings.Contains(err.Error(), "path is") {
+		if _, err := ui.New(uitest.NewBox(t, 1), ui.Config{Path: path}); err == nil || !strings.Contains(err.Error(), "Config.Path") {
 			t.Errorf("New with the path %q returned %v, want an error about the path", path, err)
 		}
 	}

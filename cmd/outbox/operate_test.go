@@ -30,7 +30,7 @@ func TestUntilEmptyTimeout(t *testing.T) {
 	// Double the timeout until it is long enough for the relay to reach the broker.
 	for limit := 250 * time.Millisecond; ; limit *= 2 {
 		r := s.RunUntil(ends, nil, append(run, limit.String())...)
-		if !strings.Contains(r.Err, "destination is left alone") && ends.Err() == nil && limit < time.Minute {
+		if !strings.Contains(r.Err, "circuit breaker opened for the destination") && ends.Err() == nil && limit < time.Minute {
 			continue
 		}
 		if r.Code != cli.ExitFailed || !strings.Contains(r.Err, "the outbox is not empty after "+limit.String()) || !strings.Contains(r.Err, "relay stopped") {
@@ -409,16 +409,16 @@ func TestRelayMistakes(t *testing.T) {
 		{"--publish discard: --batch -1", "give a number above 0"},
 		{"--publish discard: --batch-bytes 1MB", "give a number of bytes"},
 		{"--publish discard: --lease 0", "give a duration above 0"},
-		{"--publish discard: --lease 10ms", "lease is 10ms: give at least 1s"},
+		{"--publish discard: --lease 10ms", "--lease must be at least 1s, got 10ms"},
 		{"--publish discard: --lease 15", "give a duration above 0, for example 500ms or 15s"},
-		{"--publish discard: --poll-min 2s --poll-max 1s", "poll max is 1s"},
+		{"--publish discard: --poll-min 2s --poll-max 1s", "--poll-max must be at least --poll-min"},
 		{"--publish discard: --on-dead drop", "use hold or pass"},
 		{"--publish discard: --retention -1s", "or 0 to keep nothing"},
 		{"--publish discard: --retention forever", "give a duration"},
-		{"--publish discard: --owner " + strings.Repeat("x", 200), "owner has 200 bytes"},
+		{"--publish discard: --owner " + strings.Repeat("x", 200), "--owner must have at most 128 bytes, got 200"},
 		{"--publish discard: --log-level loud", "use debug, info, warn or error"},
 		{"--publish discard: --log-format xml", "use text or json"},
-		{"--publish discard: --listen", "listen is set"},
+		{"--publish discard: --listen", "--listen is set"},
 		{"--publish discard: --prefix " + strings.Repeat("x", 2000), "prefix"},
 	} {
 		args := append([]string{"relay", "--until-empty"}, strings.Split(test.args, " ")...)

@@ -17,6 +17,7 @@ func TestPurgeInbox(t *testing.T) {
 	s.Says(cli.ExitOK, "purge --inbox --older-than 168h --json", `"purged": 2`)
 	s.Says(cli.ExitOK, "audit", "purge inbox")
 
-	s.Says(cli.ExitUsage, "relay --publish discard: --until-empty --inbox-retention 1h", "inbox retention")
+	s.Says(cli.ExitUsage, "relay --publish discard: --until-empty --inbox-retention 1h", "--inbox-retention must be")
+	s.Says(cli.ExitUsage, "relay --publish discard: --sleep 1h --inbox-retention 1h", "--inbox-retention must be")
 	s.Says(cli.ExitOK, "relay --publish discard: --until-empty --inbox-retention 720h")
 }

@@ -133,7 +133,7 @@ func TestNoPayloadIsLogged(t *testing.T) {
 			s.OK(`{"topic":"orders","key":"`+marker+`","type":"order.placed","data":{"card":"`+marker+`"},"headers":{"token":"`+marker+`"}}`+"\n", "enqueue")
 			p := s.Go("relay", "--publish", strings.Replace(publish, "127.0.0.1:1", address, 1), "--log-level", "debug",
 				"--breaker-min", "1ms", "--retry-min", "1ms", "--publish-timeout", "2s", "--grace", "1s")
-			failure := regexp.MustCompile("destination is left alone|message failed|message is dead")
+			failure := regexp.MustCompile("circuit breaker opened for the destination|message failed|message is dead")
 			p.Await("a failure", func() bool { return failure.MatchString(p.Err.String()) || p.Ended() && p.Wait().Code == cli.ExitUsage })
 			if r := p.Stop(); strings.Contains(r.Out+r.Err, marker) {
 				t.Errorf("the output shows the secret: %v", r)

@@ -16,6 +16,9 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
@@ -63,7 +66,7 @@ func TestStatusAndHealthOfConsumer(t *testing.T) {
 		box, event := boxOf(s), uitest.Event(uuid.New())
 		stopEast := uitest.Receive(t, box, "east", uitest.Source{Bodies: []string{event, event, event, "?"}, Waiting: 1200})
 		stopWest := uitest.Receive(t, box, "west", uitest.Source{Err: errors.New("refused\x1b")})
-		comesToSay(s, cli.ExitOK, "status", "consumer billing lag 1200 in the broker, 2 ready here, the oldest waits", "stored 1 duplicates 2 undecodable 1",
+		comesToSay(s, cli.ExitOK, "status", "consumer billing lag 1200 in the broker, 2 ready here, the next attempt is up to", "handled none on record", "relays 0", "stored 1 duplicates 2 undecodable 1",
 			"receiver east receiving, from the queue <orders>, seen", "receiver west failing,", `ago: "refused\x1b"`)
 		comesToSay(s, cli.ExitOK, "status --json", `"name": "billing", "in_broker": 1200, "stored": 1, "duplicates": 2, "undecodable": 1, "receivers"`,
 			`"owner": "west", "consumer": "billing", "state": "failing"`)
@@ -84,6 +87,47 @@ func TestStatusAndHealthOfConsumer(t *testing.T) {
 		execSQL(s, "DELETE FROM "+table)
 		noConsumer()
 	})
+}
+
+func TestFullConsumer(t *testing.T) {
+	t.Parallel()
+	s := cmdtest.Migrated(t)
+	s.Says(cli.ExitOK, "status", "published none on record", "relays 0 with a heartbeat")
+	box := boxOf(s)
+	id := uitest.Overfill(t, box).String()
+
+	const full, advised = "the backlog is at its limit, so all types wait", "parked --state retry --type order.placed"
+	s.Says(cli.ExitOK, "status", "FULL "+full, "see `outbox "+advised, "handled none on record", "lanes expired 0 instances")
+	hides(t, s.Says(cli.ExitOK, "status"), "published", "relays")
+	s.Says(cli.ExitOK, "status --json", `"at_limit": "`+full, advised, `"published": {`, `"relays": [`)
+	comesToSay(s, cli.ExitFinding, "health --max-age 1ns", full, advised)
+	for _, line := range []string{advised, "find " + id, "show " + id} {
+		hides(t, s.Says(cli.ExitOK, line, "type is set aside"), "topic is set aside")
+		hides(t, s.Says(cli.ExitOK, line+" --json", "topic is set aside"), "type is set aside")
+	}
+	s.Says(cli.ExitOK, advised, "the bank is down")
+
+	if c, err := statusreport.ReadConsumer(t.Context(), box); err != nil || c.AtLimit != "" {
+		t.Errorf("ReadConsumer gives %q, %v, want no sample of the backlog", c.AtLimit, err)
+	}
+}
+
+// Handlers alone do not make an outbox a consumer's, since a producer's relay may route some topics to them.
+func TestWordsWithoutReceivers(t *testing.T) {
+	for name, want := range map[string]struct{ status, health string }{
+		"outbox":  {"instances 0", "no instance works on it: start the consumer"}, // it has the outbox's prefix
+		"billing": {"relays 0", "no relay works on it: start a relay"},
+	} {
+		s := cmdtest.Migrated(t)
+		box := boxOf(s)
+		if err := (control.Handlers{}).Replace(t.Context(), engine.Of(box).Table, box.DB(), control.Handlers{Consumer: name}); err != nil {
+			t.Fatal(err)
+		}
+		s.EnqueueKeys("orders", 1, "k")
+		s.Says(cli.ExitOK, "status", want.status)
+		comesToSay(s, cli.ExitFinding, "health --max-age 1ns", want.health)
+		s.Says(cli.ExitFinding, "health --max-age 1ns --json", "no relay works on it: start a relay")
+	}
 }
 
 // An operator whose grants are older than the receivers' table still gets answers.

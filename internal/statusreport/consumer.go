@@ -29,7 +29,7 @@ type Consumer struct {
 	// Stall says why no messages arrive from the consumer's source, and what to do. It is empty if a
 	// receiver works, or if none has a source.
 	Stall string
-	// AtLimit says what has filled the backlog, and what to do. It is empty unless a receiver is [Full].
+	// AtLimit says what has filled the backlog, and what to do. Only [DiagnoseConsumer] sets it, if a receiver is [Full].
 	AtLimit string
 	// Losses holds the oldest losses that no operator has acknowledged.
 	Losses []Loss
@@ -81,12 +81,18 @@ func ReadConsumer(ctx context.Context, o *outbox.Outbox) (Consumer, error) {
 		return Consumer{}, err
 	}
 	c := sumUp(list, o.Tables().Prefix, engine.Of(o).ReportRows(o.Tables().Prefix))
-	if c.first(Full) != nil {
-		c.AtLimit = explainLimit(ctx, o)
-	}
 	some, err := o.Store().Stats(ctx, o.DB(), 1)
 	if err == nil {
 		c.Losses, err = ReadLosses(ctx, o, some)
+	}
+	return c, err
+}
+
+// DiagnoseConsumer is like [ReadConsumer], but also samples a full backlog for [Consumer.AtLimit]. That may take seconds.
+func DiagnoseConsumer(ctx context.Context, o *outbox.Outbox) (Consumer, error) {
+	c, err := ReadConsumer(ctx, o)
+	if c.first(Full) != nil {
+		c.AtLimit = explainLimit(ctx, o)
 	}
 	return c, err
 }
@@ -96,9 +102,14 @@ func explainLimit(ctx context.Context, o *outbox.Outbox) string {
 	const effect = "the backlog is at its limit, so all types wait"
 	name, err := Within(ctx, glance, func(ctx context.Context) (string, error) { return backlog.MainType(ctx, engine.Of(o), o.DB()) })
 	if err != nil || name == "" {
-		return effect + ": check that the handlers run and keep up, or raise MaxBacklog (--max-backlog)"
+		return effect + ": see `outbox parked --state retry` or the consumer's log for the handlers' errors; if the handlers are only slow, raise MaxBacklog (--max-backlog)"
 	}
-	return fmt.Sprintf("%s; its main type is %q: check that it has a handler that works and keeps up, give it a consumer of its own, or raise MaxBacklog (--max-backlog)", effect, name)
+	command := "outbox parked --state retry"
+	if shell.Quote(name) == name { // as in [Waits.SeeRetries]
+		command += " --type " + name
+	}
+	return fmt.Sprintf("%s; its main type is %q: see `%s` or the consumer's log for the handler's error; "+
+		"if the handler is only slow, give the type a consumer of its own, or raise MaxBacklog (--max-backlog)", effect, name, command)
 }
 
 func sumUp(list []outbox.ReceiverState, prefix, reportRows string) Consumer {

@@ -38,12 +38,12 @@ func (c Config) withDefaults() (Config, error) {
 	duration := func(name string, v *time.Duration, def, least time.Duration) {
 		*v = cmp.Or(*v, def)
 		if *v < least {
-			errs = append(errs, fmt.Errorf("%s is %v: give at least %v", name, *v, least))
+			errs = append(errs, fmt.Errorf("Config.%s must be at least %v, got %v", name, least, *v))
 		}
 	}
-	duration("every", &c.Every, 10*time.Second, 10*time.Millisecond)
-	duration("retry min", &c.RetryMin, 250*time.Millisecond, time.Millisecond)
-	duration("retry max", &c.RetryMax, 30*time.Second, c.RetryMin)
+	duration("Every", &c.Every, 10*time.Second, 10*time.Millisecond)
+	duration("RetryMin", &c.RetryMin, 250*time.Millisecond, time.Millisecond)
+	duration("RetryMax", &c.RetryMax, 30*time.Second, c.RetryMin)
 	if c.Observe == nil {
 		c.Observe = func(Event) {}
 	}

@@ -34,12 +34,12 @@ func TestNewRefuses(t *testing.T) {
 	defer db.Close()
 	wake, tables := func() {}, dialect.Tables{Prefix: "outbox"}
 	for what, made := range map[string]func() (*Tail, error){
-		"db":        func() (*Tail, error) { return New(nil, tables, wake, Config{}) },
-		"prefix":    func() (*Tail, error) { return New(db, dialect.Tables{}, wake, Config{}) },
-		"wake":      func() (*Tail, error) { return New(db, tables, nil, Config{}) },
-		"every":     func() (*Tail, error) { return New(db, tables, wake, Config{Every: 1}) },
-		"retry min": func() (*Tail, error) { return New(db, tables, wake, Config{RetryMin: -1}) },
-		"retry max": func() (*Tail, error) { return New(db, tables, wake, Config{RetryMax: 1}) },
+		"db":              func() (*Tail, error) { return New(nil, tables, wake, Config{}) },
+		"prefix":          func() (*Tail, error) { return New(db, dialect.Tables{}, wake, Config{}) },
+		"wake":            func() (*Tail, error) { return New(db, tables, nil, Config{}) },
+		"Config.Every":    func() (*Tail, error) { return New(db, tables, wake, Config{Every: 1}) },
+		"Config.RetryMin": func() (*Tail, error) { return New(db, tables, wake, Config{RetryMin: -1}) },
+		"Config.RetryMax": func() (*Tail, error) { return New(db, tables, wake, Config{RetryMax: 1}) },
 	} {
 		if _, err := made(); err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("got %v, want an error that names %q", err, what)

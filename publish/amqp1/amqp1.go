@@ -116,7 +116,7 @@ func Connect(servers string, cfg Config, options amqp.ConnOptions) (_ *Publisher
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if cfg.Prefix != "" && cfg.Address != nil {
-		return nil, fmt.Errorf("%s: Prefix and Address exclude each other: set one", name)
+		return nil, fmt.Errorf("%s: Config.Prefix and Config.Address exclude each other: set one", name)
 	}
 	p := &Publisher{cfg: cfg, options: options, links: make(map[string]*link)}
 	for text := range strings.SplitSeq(servers, ",") {

@@ -174,7 +174,7 @@ func (c Config) withDefaults() (_ Config, err error) {
 	}
 	c.MaxBytes = cmp.Or(c.MaxBytes, defaultMaxBytes)
 	if c.MaxBytes < minBytes || c.MaxBytes > maxBytes {
-		return c, fmt.Errorf("kafka publisher: max bytes is %d: give a number from %d to %d", c.MaxBytes, minBytes, maxBytes)
+		return c, fmt.Errorf("kafka publisher: Config.MaxBytes must be from %d to %d, got %d", minBytes, maxBytes, c.MaxBytes)
 	}
 	if c.Clients == 0 {
 		c.Clients = defaultClients
@@ -183,7 +183,7 @@ func (c Config) withDefaults() (_ Config, err error) {
 		}
 	}
 	if c.Clients < 0 {
-		return c, fmt.Errorf("kafka publisher: clients is %d: give a number above 0", c.Clients)
+		return c, fmt.Errorf("kafka publisher: Config.Clients must be positive, got %d", c.Clients)
 	}
 	return c, nil
 }

@@ -28,5 +28,5 @@ func (p Partitioner) hasher() (kgo.PartitionerHasher, error) {
 		// kgo.SaramaHasher gives other results on 32-bit platforms.
 		return func(key []byte, n int) int { return int(int64(crc32.ChecksumIEEE(key)) % int64(n)) }, nil
 	}
-	return nil, errors.New("kafka publisher: partitioner is unknown: use murmur2 or crc32")
+	return nil, errors.New("kafka publisher: Config.Partitioner is unknown: use murmur2 or crc32")
 }

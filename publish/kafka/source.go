@@ -53,19 +53,19 @@ func NewSource(brokers string, cfg SourceConfig, options ...kgo.Opt) (*Source, e
 		return nil, fmt.Errorf("kafka source: %w", err)
 	}
 	if len(cfg.Topics) == 0 {
-		return nil, errors.New("kafka source: there are no topics: name at least one")
+		return nil, errors.New("kafka source: SourceConfig.Topics is empty: name at least one topic")
 	}
 	cfg.Topics = slices.Clone(cfg.Topics)
 	for i, topic := range cfg.Topics {
 		cfg.Topics[i] = strings.TrimSpace(topic)
 		if !isTopic(cfg.Topics[i]) {
-			return nil, fmt.Errorf("kafka source: %q is not a valid topic name, which has up to 249 of the characters a-z, A-Z, 0-9, '.', '_' and '-': name each topic in full", topic)
+			return nil, fmt.Errorf("kafka source: SourceConfig.Topics: %q is not a valid topic name, which has up to 249 of the characters a-z, A-Z, 0-9, '.', '_' and '-': name each topic in full", topic)
 		}
 	}
 	cfg.Topics = slices.Compact(slices.Sorted(slices.Values(cfg.Topics)))
 	for _, topic := range cfg.Base64Keys {
 		if topic != "*" && !slices.Contains(cfg.Topics, topic) {
-			return nil, fmt.Errorf("kafka source: base64_keys (SourceConfig.Base64Keys) has %q, which the source does not read: name some of its topics, or * for all", topic)
+			return nil, fmt.Errorf("kafka source: SourceConfig.Base64Keys has %q, which the source does not read: name some of its topics, or * for all", topic)
 		}
 	}
 	s := &Source{cfg: cfg, brokers: brokers, commits: new(commitHealth), options: slices.Concat([]kgo.Opt{

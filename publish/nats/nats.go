@@ -151,7 +151,7 @@ func (c Config) withDefaults() (_ Config, err error) {
 	}
 	c.Window = cmp.Or(c.Window, 1024)
 	if c.Window < 0 {
-		return c, fmt.Errorf("nats publisher: window is %d: give a number of messages above 0", c.Window)
+		return c, fmt.Errorf("nats publisher: Config.Window must be positive, got %d", c.Window)
 	}
 	return c, nil
 }

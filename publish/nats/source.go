@@ -71,15 +71,20 @@ func NewSource(servers string, cfg SourceConfig, options ...nats.Option) (*Sourc
 
 func (c *SourceConfig) check() error {
 	if c.Stream == "" && len(c.Subjects) == 0 {
-		return errors.New("name a stream, or the subjects to receive")
+		return errors.New("SourceConfig.Stream or SourceConfig.Subjects is required")
 	}
 	for _, subject := range c.Subjects {
 		parts := strings.Split(subject, ".")
 		if strings.ContainsAny(subject, " \t\r\n") || slices.Contains(parts, "") || slices.Contains(parts[:len(parts)-1], ">") {
-			return fmt.Errorf("subject %q is invalid: write it as orders.created, orders.* or orders.>", subject)
+			return fmt.Errorf("SourceConfig.Subjects: subject %q is invalid: write it as orders.created, orders.* or orders.>", subject)
 		}
 	}
-	return cmp.Or(checkName("stream", c.Stream), checkName("durable", c.Durable), checkName("domain", c.Domain))
+	for _, f := range []struct{ field, name string }{{"Stream", c.Stream}, {"Durable", c.Durable}, {"Domain", c.Domain}} {
+		if err := checkName(strings.ToLower(f.field), f.name); err != nil {
+			return fmt.Errorf("SourceConfig.%s: %w", f.field, err)
+		}
+	}
+	return nil
 }
 
 func checkName(kind, name string) error {

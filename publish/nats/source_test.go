@@ -13,7 +13,7 @@ func TestNewSourceRefuses(t *testing.T) {
 		servers, want string
 		cfg           nats.SourceConfig
 	}{
-		{want: "name a stream"},
+		{want: "SourceConfig.Stream or"},
 		{want: "cannot name a stream", cfg: nats.SourceConfig{Stream: "orders.>"}},
 		{want: "cannot name a durable", cfg: nats.SourceConfig{Stream: "SHOP", Durable: "billing service"}},
 		{want: "cannot name a domain", cfg: nats.SourceConfig{Stream: "SHOP", Domain: "example.org"}},

@@ -64,11 +64,13 @@ const (
 // https://pubsub.googleapis.com. NewSource does not connect.
 func NewSource(client *http.Client, endpoint, project string, cfg SourceConfig) (*Source, error) {
 	a, err := newAPI(client, endpoint, project)
-	if err == nil && cfg.Subscription != "" {
-		err = checkName(cfg.Subscription)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("pubsub source: %w", err)
+	}
+	if cfg.Subscription != "" {
+		if err := checkName(cfg.Subscription); err != nil {
+			return nil, fmt.Errorf("pubsub source: SourceConfig.Subscription: %w", err)
+		}
 	}
 	return &Source{cfg: cfg, api: a, warned: new(sync.Map), reorders: new(atomic.Bool)}, nil
 }

@@ -173,9 +173,9 @@ func (c Config) withDefaults() (_ Config, err error) {
 	c.MaxBytes, c.Channels = cmp.Or(c.MaxBytes, defaultMaxBytes), cmp.Or(c.Channels, defaultChannels)
 	switch {
 	case c.MaxBytes < 0:
-		return c, fmt.Errorf("rabbitmq publisher: max bytes is %d: give a number above 0", c.MaxBytes)
+		return c, fmt.Errorf("rabbitmq publisher: Config.MaxBytes must be positive, got %d", c.MaxBytes)
 	case c.Channels < 0:
-		return c, fmt.Errorf("rabbitmq publisher: channels is %d: give a number above 0", c.Channels)
+		return c, fmt.Errorf("rabbitmq publisher: Config.Channels must be positive, got %d", c.Channels)
 	}
 	return c, nil
 }

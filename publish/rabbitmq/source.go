@@ -50,11 +50,11 @@ func NewSource(servers string, cfg SourceConfig, options amqp.Config) (*Source, 
 	names := append([]string{cfg.Queue, cfg.Exchange}, cfg.RoutingKeys...)
 	switch {
 	case cfg.Exchange == "" && len(cfg.RoutingKeys) > 0:
-		return nil, errors.New("rabbitmq source: there are routing keys but no exchange: name the exchange")
+		return nil, errors.New("rabbitmq source: SourceConfig.RoutingKeys needs SourceConfig.Exchange: name the exchange")
 	case slices.ContainsFunc(names, func(name string) bool { return len(name) > maxShortString }):
-		return nil, fmt.Errorf("rabbitmq source: the queue, the exchange or a routing key has more than %d bytes: shorten it", maxShortString)
+		return nil, fmt.Errorf("rabbitmq source: a name in SourceConfig.Queue, SourceConfig.Exchange or SourceConfig.RoutingKeys has more than %d bytes: shorten it", maxShortString)
 	case strings.HasPrefix(cfg.Queue, "amq."):
-		return nil, fmt.Errorf(`rabbitmq source: queue %q: the server reserves names that begin with "amq.": choose another`, cfg.Queue)
+		return nil, fmt.Errorf(`rabbitmq source: SourceConfig.Queue is %q, but the server reserves names that begin with "amq.": choose another`, cfg.Queue)
 	}
 	cfg.RoutingKeys = names[2:]
 	if cfg.Exchange != "" && len(cfg.RoutingKeys) == 0 {

@@ -134,11 +134,11 @@ func (c Config) withDefaults() (_ Config, err error) {
 	c.ReplicaTimeout = cmp.Or(c.ReplicaTimeout, time.Second)
 	switch {
 	case c.MaxLen < 0:
-		return c, fmt.Errorf("redis publisher: max len is %d: give a number of entries above 0", c.MaxLen)
+		return c, fmt.Errorf("redis publisher: Config.MaxLen must be positive, got %d", c.MaxLen)
 	case c.Replicas < 0:
-		return c, fmt.Errorf("redis publisher: replicas is %d: give a number that is not negative", c.Replicas)
+		return c, fmt.Errorf("redis publisher: Config.Replicas must not be negative, got %d", c.Replicas)
 	case c.ReplicaTimeout < time.Millisecond: // WAIT treats 0 ms as no limit
-		return c, fmt.Errorf("redis publisher: replica timeout is %v: give at least 1ms", c.ReplicaTimeout)
+		return c, fmt.Errorf("redis publisher: Config.ReplicaTimeout must be at least 1ms, got %v", c.ReplicaTimeout)
 	}
 	return c, nil
 }

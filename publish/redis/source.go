@@ -92,7 +92,7 @@ func NewSentinelSource(options *redis.FailoverOptions, cfg SourceConfig) (*Sourc
 
 func newSource(cfg SourceConfig, where string, db int, open func(int) redis.UniversalClient) (*Source, error) {
 	if len(cfg.Streams) == 0 || slices.Contains(cfg.Streams, "") {
-		return nil, errors.New("redis source: a stream's name is missing: name the streams to receive")
+		return nil, errors.New("redis source: SourceConfig.Streams is empty or has an empty name: name the streams to receive")
 	}
 	cfg.Streams = slices.Compact(slices.Sorted(slices.Values(cfg.Streams)))
 	server := sha256.Sum256(fmt.Append(nil, where, "/", db))

@@ -42,15 +42,15 @@ const maxVisibility = 12 * time.Hour
 func (c *SourceConfig) check() error {
 	switch {
 	case c.Queue == "" || len(c.Queue) > maxName || amazon.Name(c.Queue, true) != c.Queue:
-		return errors.New("the queue's name is missing or invalid: give up to 80 letters, digits, hyphens and underscores, with any .fifo")
+		return errors.New("SourceConfig.Queue is missing or invalid: give up to 80 letters, digits, hyphens and underscores, with any .fifo")
 	case c.Visibility < time.Second || c.Visibility > maxVisibility || c.Visibility%time.Second != 0:
-		return fmt.Errorf("visibility is %v: give whole seconds, from 1s to 12h", c.Visibility)
+		return fmt.Errorf("SourceConfig.Visibility must be whole seconds, from 1s to 12h, got %v", c.Visibility)
 	case c.Readers < 1 || c.Readers > 100:
-		return fmt.Errorf("readers is %d: give a number from 1 to 100", c.Readers)
+		return fmt.Errorf("SourceConfig.Readers must be from 1 to 100, got %d", c.Readers)
 	}
 	for _, topic := range c.Unwrap {
 		if a, err := arn.Parse(topic); err != nil || a.Service != "sns" || a.Resource == "" || amazon.Name(a.Resource, true) != a.Resource {
-			return errors.New("a topic to unwrap is invalid: give its ARN, as in arn:aws:sns:eu-west-1:123456789012:orders.fifo")
+			return errors.New("SourceConfig.Unwrap has an invalid topic: give its ARN, as in arn:aws:sns:eu-west-1:123456789012:orders.fifo")
 		}
 	}
 	return nil

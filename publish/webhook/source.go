@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/configerr"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -82,12 +83,17 @@ func NewSource(cfg SourceConfig) (*Source, error) {
 	keys, err := decodeSecrets(cfg.Secrets)
 	switch {
 	case err != nil:
+		err = fmt.Errorf("SourceConfig.Secrets: %w", err)
 	case len(keys) == 0 && !cfg.Unsigned:
-		err = errors.New("there is no secret: give the sender's, or set the option unsigned to accept requests from anyone")
+		err = errors.New("there is no secret: put the sender's in SourceConfig.Secrets, or set SourceConfig.Unsigned to accept requests from anyone")
 	case len(keys) > 0 && cfg.Unsigned:
-		err = errors.New("with the option unsigned, the secrets would protect nothing: remove one or the other")
-	case cfg.MaxBody < 0 || cfg.Tolerance < 0 || cfg.Timeout < 0:
-		err = errors.New("max body, tolerance and timeout must not be negative")
+		err = errors.New("with SourceConfig.Unsigned, the secrets would protect nothing: remove one or the other")
+	default:
+		err = cmp.Or(
+			configerr.NotNegative("SourceConfig.MaxBody", cfg.MaxBody),
+			configerr.NotNegative("SourceConfig.Tolerance", cfg.Tolerance),
+			configerr.NotNegative("SourceConfig.Timeout", cfg.Timeout),
+		)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("webhook source: %w", err)

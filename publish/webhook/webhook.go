@@ -234,16 +234,21 @@ func newPublisher(cfg Config) (*Publisher, error) {
 	source, err := event.Source(cfg.Source)
 	errs := []error{err}
 	if cfg.Mode != Structured && cfg.Mode != Binary {
-		errs = append(errs, fmt.Errorf("mode is %d: use Structured or Binary", cfg.Mode))
+		errs = append(errs, fmt.Errorf("Config.Mode must be Structured or Binary, got %d", cfg.Mode))
 	}
 	if cfg.MinConcurrency < 0 {
-		errs = append(errs, fmt.Errorf("min concurrency is %d: give a number above 0", cfg.MinConcurrency))
+		errs = append(errs, fmt.Errorf("Config.MinConcurrency must be positive, got %d", cfg.MinConcurrency))
 	}
 	if cfg.GonePause < 0 {
-		errs = append(errs, fmt.Errorf("gone pause is %v: give a duration above 0", cfg.GonePause))
+		errs = append(errs, fmt.Errorf("Config.GonePause must be positive, got %v", cfg.GonePause))
 	}
 	keys, err := signingKeys(cfg.Secrets)
-	errs = append(errs, err, checkHeader(cfg.Header))
+	if err != nil {
+		errs = append(errs, fmt.Errorf("Config.Secrets: %w", err))
+	}
+	if err := checkHeader(cfg.Header); err != nil {
+		errs = append(errs, fmt.Errorf("Config.Header: %w", err))
+	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("webhook publisher: %w", err)
 	}

@@ -103,7 +103,7 @@ func TestKafkaOAuthTokenIsRenewed(t *testing.T) {
 	}) + "?sasl=oauthbearer&clients=1&sasl_extensions=pool=7&token_file=" + file
 	s := cmdtest.Migrated(t)
 	s.EnqueueKeys("orders", 1, "a")
-	s.RunUntilSaid("destination is left alone", "relay", "--publish", url, "--grace", "1s") // the login requires TLS
+	s.RunUntilSaid("circuit breaker opened for the destination", "relay", "--publish", url, "--grace", "1s") // the login requires TLS
 	p := s.Go("relay", "--publish", url+"&tls=false", "--breaker-max", "1s", "--max-attempts", "1")
 	delivered := func() bool { return s.Status("ready")+s.Status("retry")+s.Status("held")+s.Status("dead") == 0 }
 	p.Await("the first delivery", delivered)

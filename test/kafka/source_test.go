@@ -317,7 +317,7 @@ func TestSourceConfigIsChecked(t *testing.T) {
 	}{
 		{"", "empty", []string{"orders"}, nil},
 		{"app:" + password + "@k1", "kgo.SASL", []string{"orders"}, nil},
-		{"k1", "no topics", nil, nil},
+		{"k1", "SourceConfig.Topics is empty", nil, nil},
 		{"k1", "in full", []string{"shop.*"}, nil},
 		{"k1", "in full", []string{"orders", ""}, nil},
 		{"k1", "autocommit", []string{"orders"}, []kgo.Opt{kgo.GreedyAutoCommit()}},

@@ -96,21 +96,21 @@ func TestWaitRefusesWrongFlags(t *testing.T) {
 	s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": "mysql://app:secret@" + hangsUp(t) + "/shop"})
 	for line, want := range map[string]string{
 		"relay --publish nonsense:":                          "publisher is unknown",
-		waiters[0] + " --lease 1ms":                          "lease is 1ms",
+		waiters[0] + " --lease 1ms":                          "--lease must be at least 1s",
 		waiters[0] + " --prefix " + strings.Repeat("p", 200): "prefix",
 		waiters[0] + " --http 9464":                          "write host:port",
 		waiters[0] + " --tail":                               "tail is set",
 		waiters[0] + " --listen":                             "listen is set",
 		waiters[0] + " --dsn sqlite:no/such/folder":          "does not exist",
-		waiters[1] + " --lease 1ms":                          "lease is 1ms",
-		waiters[2] + " --max-payload 1":                      "max payload",
+		waiters[1] + " --lease 1ms":                          "--lease must be at least 1s",
+		waiters[2] + " --max-payload 1":                      "--max-payload must be",
 	} {
 		endsAtOnce(t, s, line, want)
 	}
 	endsAtOnce(t, s, "receive --name billing --from http://"+hangsUp(t)+"#unsigned=true", "choose another address")
 	endsAtOnce(t, s, "relay --until-empty --config shop.yaml", "leave out --wait-for-database")
 	s.Env["OUTBOX_UI_TOKEN"] = "short"
-	endsAtOnce(t, s, waiters[0]+" --http 127.0.0.1:0", "token")
+	endsAtOnce(t, s, waiters[0]+" --http 127.0.0.1:0", "OUTBOX_UI_TOKEN")
 }
 
 func TestWaitOnServers(t *testing.T) {

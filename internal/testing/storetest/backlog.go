@@ -81,7 +81,7 @@ func testBacklogOfOneType(f *Fixture) {
 	awaitWithinLimit("the reset", func() bool { return resets.Load() > 0 })
 	f.Is("newsletters are set aside", f.Count(`SELECT COUNT(*) FROM {parked}`) > 0, true)
 	awaitWithinLimit("status to name the type", func() bool {
-		seen, err := statusreport.ReadConsumer(ctx, box)
+		seen, err := statusreport.DiagnoseConsumer(ctx, box)
 		f.OK(err)
 		return strings.Contains(seen.AtLimit, `"newsletter"`)
 	})

@@ -2,15 +2,20 @@ package uitest
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -109,4 +114,39 @@ func run(t *testing.T, r *receive.Receiver, source Source) (stop func()) {
 	})
 	t.Cleanup(stop)
 	return stop
+}
+
+// Overfill gives the outbox to the consumer "billing", and fills its backlog with the type order.placed.
+// It returns the id of a retry that has the reason of a message that was set aside.
+func Overfill(t *testing.T, box *outbox.Outbox) (setAside uuid.UUID) {
+	t.Helper()
+	const never = 10_000 * time.Hour
+	quiet := slog.New(slog.DiscardHandler)
+	c, err := consumer.New(box, consumer.Config{Name: "billing", Logger: quiet, Relay: relay.Config{UntilEmpty: true, RetryMin: never, RetryMax: never}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	consumer.Handle(c, outbox.Event[*int]{Type: "order.placed"}, func(context.Context, *sql.Tx, *int) error {
+		return errors.New(frozen.SetAsidePrefix + ": the bank is down")
+	})
+	setAside = uuid.New()
+	Hand(t, box, setAside)
+	if err := c.Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	r, err := receive.New(box, receive.Config{Name: "billing", Owner: "east", MaxBacklog: 10, Logger: quiet})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var source Source
+	for range 20 {
+		source.Bodies = append(source.Bodies, Event(uuid.New()))
+	}
+	run(t, r, source)
+	await.True(t, "the report of a full backlog", func() bool {
+		list, _ := box.Receivers(t.Context())
+		return slices.ContainsFunc(list, func(s outbox.ReceiverState) bool { return s.Full })
+	})
+	return setAside
 }

@@ -44,7 +44,7 @@ func Check(cfg *aws.Config, account string) error {
 	case cfg.Region == "" || strings.ContainsFunc(cfg.Region, func(r rune) bool { return !isWord(r) }):
 		return errors.New("the region is missing or invalid: name one, such as eu-west-1")
 	case !accountID.MatchString(account):
-		return errors.New("the account is missing or invalid: give its 12 digits")
+		return errors.New("the account is missing or invalid: set the field Account to its 12 digits")
 	}
 	return nil
 }

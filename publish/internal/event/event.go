@@ -18,7 +18,10 @@ import (
 // Source returns a publisher's configured source, or the default. It fails if the source is invalid.
 func Source(configured string) (string, error) {
 	source := cmp.Or(configured, cloudevents.DefaultSource)
-	return source, cloudevents.CheckSource(source)
+	if err := cloudevents.CheckSource(source); err != nil {
+		return source, fmt.Errorf("Config.Source: %w", err)
+	}
+	return source, nil
 }
 
 // DuplicateID returns the id that a receiver uses to drop duplicates. It is the message's id, with a

@@ -14,7 +14,7 @@ type Properties[M any] map[string]func(m *M, value string) error
 func (p Properties[M]) Check(names []string) error {
 	for _, name := range names {
 		if p[name] == nil {
-			return fmt.Errorf("a header cannot set the property %q: use %s", name, strings.Join(slices.Sorted(maps.Keys(p)), ", "))
+			return fmt.Errorf("Config.Properties: a header cannot set the property %q: use %s", name, strings.Join(slices.Sorted(maps.Keys(p)), ", "))
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ func Open(p *cli.Process, url, source string, cfg *relay.Config, log *slog.Logge
 		cfg.Source = cmp.Or(cfg.Source, source)
 		cfg.Destination = cmp.Or(cfg.Destination, noDestination)
 		publisher, err := openDatabase(newURL(p, url), url)
-		return publisher, cli.Usage(err)
+		return publisher, optionError(err)
 	case !strings.Contains(url, ":"):
 		return nil, cli.Usagef("publisher has no colon: write it as one of\n%s", Forms())
 	case kindOf(url).publisher == nil:
@@ -45,7 +45,7 @@ func Open(p *cli.Process, url, source string, cfg *relay.Config, log *slog.Logge
 	b := newURL(p, url)
 	b.log = log
 	publisher, err := kindOf(url).publisher(b, source)
-	return publisher, cli.Usage(err)
+	return publisher, optionError(err)
 }
 
 // noDestination is the destination of a publisher without a host. A relay needs a name to confirm a pause of another destination.

@@ -83,7 +83,7 @@ func TestOptionsAreRefused(t *testing.T) {
 		"kafka://h,,g":                         "address is empty",
 		"kafka://h/?hunter=2":                  `option "hunter" is unknown: use base64_keys, ca, cert`,
 		"kafka://h/?clients=hunter2":           "option clients: give a number above 0",
-		"kafka://h/?max_bytes=1":               "max bytes is 1",
+		"kafka://h/?max_bytes=1":               "option max_bytes must be from",
 		"kafka://h/?create=hunter2":            "option create: give true or false",
 		"kafka://h/?topic=a&prefix=b":          "exclude each other",
 		"kafka://h/?sasl=plain":                "needs a user",

@@ -53,7 +53,7 @@ func OpenSource(p *cli.Process, url string, log *slog.Logger) (*Source, error) {
 	var err error
 	s.Source, err = open(b, s)
 	if err != nil {
-		return nil, cli.Usage(err)
+		return nil, optionError(err)
 	}
 	if unordered, ok := s.Source.(receive.Unordered); ok && b.boolean("unordered", false) {
 		s.Source = unordered.AllowUnordered()

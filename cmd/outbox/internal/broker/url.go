@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/configerr"
 	"github.com/outbox-suite/outbox/internal/redact"
 )
 
@@ -191,3 +192,17 @@ func (b *brokerURL) required(name, example string) []string {
 }
 
 func (b *brokerURL) has(name string) bool { return b.options[name] != "" }
+
+// otherNames holds the settings whose option or variable is not named after their Go field.
+var otherNames = map[string]string{
+	"max-len": "option maxlen",
+	"secrets": "OUTBOX_WEBHOOK_SECRETS or option secrets_file",
+	"header":  "OUTBOX_WEBHOOK_AUTHORIZATION or option authorization_file",
+}
+
+// optionError returns err as a usage error that names the URL's options in place of Go fields. It returns nil for nil.
+func optionError(err error) error {
+	return cli.Usage(configerr.Rename(err, func(key string) string {
+		return cmp.Or(otherNames[key], "option "+strings.ReplaceAll(key, "-", "_"))
+	}))
+}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/outbox-suite/outbox/internal/configerr"
 	"github.com/outbox-suite/outbox/internal/secret"
 )
 
@@ -161,7 +162,7 @@ func (c Command) run(ctx context.Context, p *Process, args []string) error {
 	if err := refuseRepeats(fs); err != nil {
 		return err
 	}
-	return do(ctx, p)
+	return configerr.Rename(do(ctx, p), func(key string) string { return typedName(fs, key) })
 }
 
 // Flags returns the command's flags and the action to run after parsing them.

@@ -99,3 +99,19 @@ func NumberFlag(fs *flag.FlagSet, p *int, name, usage string) {
 
 // VariableName matches the name of an environment variable.
 var VariableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+
+// otherNames holds the settings whose flag or variable is not named after their Go field.
+var otherNames = map[string]string{
+	"hosts":    "--host",
+	"user":     "OUTBOX_UI_USER",
+	"token":    "OUTBOX_UI_TOKEN or --token-file",
+	"password": "OUTBOX_UI_PASSWORD or --password-file",
+}
+
+// typedName returns what a user types for a setting, or "" if the command has no such setting.
+func typedName(fs *flag.FlagSet, key string) string {
+	if fs.Lookup(key) != nil {
+		return "--" + key
+	}
+	return otherNames[key]
+}

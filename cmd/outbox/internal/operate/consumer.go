@@ -59,7 +59,10 @@ func consumerRows(c statusreport.Consumer, s counted, flags string) [][]string {
 	if !c.Exists() {
 		return nil
 	}
-	lag := s.text(s.Ready) + " ready here, the oldest waits " + cli.Age(s.OldestReady)
+	lag := s.text(s.Ready) + " ready here"
+	if s.OldestReady > 0 {
+		lag += ", the next attempt is up to " + cli.Age(s.OldestReady) + " overdue"
+	}
 	if c.Waiting >= 0 {
 		lag = fmt.Sprintf("%d in the broker, %s", c.Waiting, lag)
 	} else if c.HasSource() {

@@ -161,7 +161,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 	}
 	problems := o.Problems(o.Found)
 	findings := append(append([]string{}, problems...), sqlroutine.Inspect(ctx, engine.Of(o), o.DB()).Problems...)
-	consumer, unread := statusreport.ReadConsumer(ctx, o.Outbox)
+	consumer, unread := statusreport.DiagnoseConsumer(ctx, o.Outbox)
 	controls, err := statusreport.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
 	s.Stats, s.waits = controls.Unexplained(s.Stats, s.waits)
 	var late string
@@ -231,8 +231,12 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 			lines[0] += "; receivers unknown: " + consumer.Unknown
 		}
 	}
+	var words statusreport.Words
+	if len(findings) > 0 {
+		words = statusreport.ReadWords(ctx, o.Outbox)
+	}
 	for i, line := range lines {
-		lines[i] = cli.Printable(o.Address(line))
+		lines[i] = cli.Printable(o.Address(words.Finding(line)))
 	}
 	notes := controlNotes(s, controls, warnings)
 	r.Text = strings.Join(append([]string{word + strings.Join(lines, "\n"+word)}, notes...), "\n") + "\n"

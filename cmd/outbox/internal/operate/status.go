@@ -52,10 +52,13 @@ over. If more relays run than there are lanes, ADVICE says how to get more lanes
 If a relay meets a message with a wrong key_hash, status warns for a day. That needs
 the control table, which came with schema 7.
 
-For a consumer's outbox, it also shows the lag and the receivers; published means
-handled. "Stored", "duplicates" and "undecodable" are totals over the receivers that
-ran in the last day, each since its start. STALLED means that no receiver works. LOST
-shows a loss until you acknowledge it.` + scope.Help,
+For a consumer's outbox, it says "handled" for "published", and "instances" for the
+relays of a consumer in Go; --json keeps its keys. It also shows the lag and the
+receivers. The lag's time counts from when a message became ready or due; "oldest
+waits" includes earlier attempts and backoffs. "Stored", "duplicates" and
+"undecodable" are totals over the receivers that ran in the last day, each since its
+start. FULL means that the backlog is at its limit, and STALLED that no receiver
+works. LOST shows a loss until you acknowledge it.` + scope.Help,
 	Examples: `
   outbox status --json | jq .oldest_seconds
   outbox status --config shop.yaml`,
@@ -136,21 +139,21 @@ type runningRelay struct {
 
 // addRelays adds the running relays to the report and returns their table rows. With an older schema
 // or older grants the relays cannot be listed, but the rest of the report must still appear.
-func (r *statusReport) addRelays(ctx context.Context, o *database.Opened) [][]string {
+func (r *statusReport) addRelays(ctx context.Context, o *database.Opened, words statusreport.Words) [][]string {
 	list, err := o.Relays(ctx)
 	if err != nil {
 		r.RelaysError = unknown(o, err)
-		return [][]string{{"relays", "unknown: " + r.RelaysError}}
+		return [][]string{{words.Relay() + "s", "unknown: " + r.RelaysError}}
 	}
 	r.Relays = []runningRelay{}
-	rows := [][]string{{"relays", fmt.Sprintf("%d with a heartbeat", len(list))}}
+	rows := [][]string{{words.Relay() + "s", fmt.Sprintf("%d with a heartbeat", len(list))}}
 	for _, relay := range list {
 		state := "idle"
 		if slices.ContainsFunc(r.Owners, func(h laneOwner) bool { return h.Owner == relay.Owner }) {
 			state = "working"
 		}
 		r.Relays = append(r.Relays, runningRelay{relay.Owner, state == "idle", relay.Seen.Seconds()})
-		rows = append(rows, []string{"relay " + cli.Printable(relay.Owner), fmt.Sprintf("%s, seen %s ago", state, cli.Age(relay.Seen))})
+		rows = append(rows, []string{words.Relay() + " " + cli.Printable(relay.Owner), fmt.Sprintf("%s, seen %s ago", state, cli.Age(relay.Seen))})
 	}
 	return rows
 }
@@ -250,10 +253,11 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	if err != nil {
 		return scope.Reply{}, explain(ctx, o, err)
 	}
-	consumer, err := statusreport.ReadConsumer(ctx, o.Outbox)
+	consumer, err := statusreport.DiagnoseConsumer(ctx, o.Outbox)
 	if err != nil {
 		consumer.Unknown = unknown(o, err)
 	}
+	consumer.AtLimit = o.Address(consumer.AtLimit)
 	controls, unread := statusreport.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
 	_, waits := controls.Unexplained(s.Stats, s.waits)
 	r := statusReport{
@@ -268,7 +272,8 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		Consumer:  consumerJSON(consumer), ReceiversError: consumer.Unknown,
 		controlsReport: controlsJSON(controls),
 	}
-	relays := r.addRelays(ctx, o)
+	words := statusreport.ReadWords(ctx, o.Outbox)
+	relays := r.addRelays(ctx, o, words)
 	if advice := statusreport.LaneAdvice(len(r.Relays), r.Lanes, consumer); advice != "" {
 		r.Advice = append(r.Advice, advice)
 	}
@@ -283,6 +288,10 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	if notices := consumer.Notices(); notices != "" {
 		scheduled += " (" + notices + ")"
 	}
+	done := "published"
+	if words.Handlers || consumer.Exists() {
+		done = "handled"
+	}
 	rows := [][]string{
 		{"server", r.Server},
 		{"schema", fmt.Sprintf("version %d, prefix %s, %d lanes, in %s", r.SchemaVersion, r.Prefix, r.Lanes, schemaName(r.Schema))},
@@ -294,7 +303,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		{"held", s.text(r.Held)},
 		{"dead", s.text(r.Dead)},
 		{"blocked keys", s.text(r.BlockedKeys)},
-		{"published", recentText},
+		{done, recentText},
 		{"lanes held", fmt.Sprint(r.LanesHeld)},
 		{"lanes expired", fmt.Sprint(r.LanesExpired)},
 	}
@@ -322,7 +331,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		rows = append(rows, []string{"PROBLEM", problem})
 	}
 	for _, warning := range r.Warnings {
-		rows = append(rows, []string{"WARNING", warning})
+		rows = append(rows, []string{"WARNING", words.Finding(warning)})
 	}
 	for _, advice := range r.Advice {
 		rows = append(rows, []string{"ADVICE", advice})

@@ -2,12 +2,12 @@ package shopfile
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/configerr"
 	"github.com/outbox-suite/outbox/internal/schemaglob"
 )
 
@@ -120,13 +120,23 @@ func undecided(a, b *Served, list []*Served) (string, error) {
 	return schemaglob.Example(both, taken)
 }
 
-// blame returns the line of the setting that err is about, or else the entry's.
-func (e *Entry) blame(err error) place {
-	for _, key := range slices.Sorted(maps.Keys(e.settings)) {
-		name := ": " + strings.ReplaceAll(key, "-", " ")
-		if strings.Contains(err.Error(), name+" is ") || strings.Contains(err.Error(), name+" has ") {
-			return e.at(key)
+// blame returns err with the file's keys in place of Go fields. It adds the line of the first such key
+// that the entry has, or else the entry's line.
+func (e *Entry) blame(err error) error {
+	var keys []string
+	err = configerr.Rename(err, func(key string) string {
+		if _, given := e.settings[key]; given {
+			keys = append(keys, key)
+		}
+		if e.at(key).path == "" { // it comes from a flag
+			return "--" + key
+		}
+		return key
+	})
+	for _, key := range []string{"lanes", "prefix", "schema"} { // engines name these as the file does
+		if strings.Contains(err.Error(), ": "+key+" is ") || strings.Contains(err.Error(), ": "+key+" has ") {
+			keys = append(keys, key)
 		}
 	}
-	return e.place
+	return e.at(cmp.Or(keys...)).errorf("%w", err)
 }

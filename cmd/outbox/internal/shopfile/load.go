@@ -170,7 +170,7 @@ func (l *Loader) addRelay(s *Served) (err error) {
 		return e.at("tail").errorf("tail does not work with a pattern: name one schema, or use listen")
 	}
 	if err := s.Check(); err != nil {
-		return e.blame(err).errorf("%w", err)
+		return e.blame(err)
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func (l *Loader) openSource(s *Served) (err error) {
 		s.Relay.InboxRetention = inboxRetention
 	}
 	if err := s.Server.CheckReceiver(s.Tables, s.Receive); err != nil {
-		return e.blame(err).errorf("%w", err)
+		return e.blame(err)
 	}
 	return nil
 }
