@@ -102,7 +102,7 @@ func (p *Operator) Resume(ctx context.Context, s Scope) (bool, error) {
 }
 
 // Pace sets a rate limit for a scope: the tries per second, over all relays together. [NoLimit] lifts the limit.
-// The rate may be a fraction. It takes effect as a pause does, and docs/reference/guarantees.md has its tolerance.
+// The rate may be a fraction. It takes effect as a pause does, and docs/operate/control.md has its tolerance.
 func (p *Operator) Pace(ctx context.Context, s Scope, rate float64) error {
 	setting := " --rate " + strconv.FormatFloat(rate, 'f', -1, 64)
 	if rate == NoLimit {

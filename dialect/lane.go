@@ -15,7 +15,7 @@ type LanesError struct {
 
 // Error names both numbers and the remedy.
 func (e *LanesError) Error() string {
-	return fmt.Sprintf("the schema has %d lanes and lanes is set to %d: set it to %d, or make another outbox as docs/switch/adopting.md says", e.Schema, e.Set, e.Schema)
+	return fmt.Sprintf("the schema has %d lanes and lanes is set to %d: set it to %d, or make another outbox as docs/switch/lanes.md says", e.Schema, e.Set, e.Schema)
 }
 
 // KeyHash returns the hash used for ordering: the first 8 bytes of the SHA-256 of the

@@ -16,9 +16,8 @@ import (
 
 func publishToNATS(ctx context.Context, box *outbox.Outbox) error {
 	publisher, err := nats.Connect("nats://n1:4222,n2:4222", nats.Config{
-		Stream:  "SHOP",
-		Subject: func(topic string) string { return "shop." + topic },
-	}, natsgo.UserInfo("shop", os.Getenv("NATS_PASSWORD")))
+		Stream: "ORDERS",
+	}, natsgo.UserInfo("orders", os.Getenv("NATS_PASSWORD")))
 	if err != nil {
 		return err
 	}
@@ -32,8 +31,7 @@ func publishToNATS(ctx context.Context, box *outbox.Outbox) error {
 
 func consumeFromNATS(ctx context.Context, db *sql.DB) error {
 	source, err := nats.NewSource("nats://n1:4222,n2:4222", nats.SourceConfig{
-		Stream:   "SHOP",
-		Subjects: []string{"shop.orders"},
+		Stream: "ORDERS",
 	}, natsgo.UserInfo("billing", os.Getenv("NATS_PASSWORD")))
 	if err != nil {
 		return err

@@ -25,8 +25,8 @@ var Audit = cli.Command{
 	Name: "audit", Summary: "list what operators did: who, when, to what, and why",
 	Keywords: "history audit-log",
 	Help: `
-Lists the changes that operators made, newest first: each requeue, discard, replay,
-skip, purge, erase, pause, resume, pace and expire. What relays do by themselves is
+Lists the changes that operators made, newest first: each requeue, edit, discard,
+undo, replay, skip, reread, purge, erase, pause, resume, pace and expire. What relays do by themselves is
 not listed. An action without an end is still running or its process died, so it is
 unknown how much it changed.` + scope.Help,
 	Examples: `

@@ -26,7 +26,7 @@ published again. Messages that are still to be delivered keep their content, and
 counted. The audit does not record the key.
 
 The command reads the keys of all messages in short steps, so it also finds those with
-a wrong key_hash, which find --key misses. It is safe while relays run. docs/reference/cli.md
+a wrong key_hash, which find --key misses. It is safe while relays run. docs/operate/erasing.md
 says what else may hold the data.` + scope.ChangeHelp,
 	Examples: `
   outbox erase --key customer-42 --dry-run

@@ -42,7 +42,7 @@ Gives up on waiting messages without publishing them. That releases the newer me
 of their keys, which the dry run counts. To fix a payload, use outbox edit. Without
 --state or --id it selects only dead messages. It is safe while relays run, but a
 message that a relay has already read may still be published. Give a filter, or --all.
-Consumers that track revisions will wait for the discarded one; see docs/runbook.md.
+Consumers that track revisions will wait for the discarded one; see docs/operate/repairs.md.
 If discarding a ready message is denied, apply the grants again.
 
 It selects the messages first, and then discards only those. A held message that this
