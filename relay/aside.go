@@ -107,11 +107,11 @@ func (d *driver) skipRetry(h *hold, q *window.Queue) {
 func (d *driver) setAsideError(c *class.Class) error {
 	switch {
 	case c.Asked(d.now) > 0 && !IsUnavailable(c.Cause):
-		return fmt.Errorf("%w: %s", errSetAside, frozen.AskedCause)
+		return fmt.Errorf("%w: its destination asked for a pause", errSetAside)
 	case c.IsHandler() && !c.Failing(d.now):
 		return backlogError{}
 	case !c.BreakerOpen(d.now) || !IsUnavailable(c.Cause):
-		return fmt.Errorf("%w: %s", errSetAside, frozen.SlowCause)
+		return fmt.Errorf("%w: its publishes are slow or fail", errSetAside)
 	case IsBackpressure(c.Cause):
 		return Backpressure(fmt.Errorf("%w: %s", errSetAside, reason(c.Cause)))
 	default:

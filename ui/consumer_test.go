@@ -36,14 +36,10 @@ func TestConsumerOverview(t *testing.T) {
 func TestFullConsumer(t *testing.T) {
 	t.Parallel()
 	box := uitest.NewBox(t, 2)
-	id := uitest.Overfill(t, box)
+	uitest.Overfill(t, box)
 	c := client{t, uitest.NewPage(t, box, ui.Config{}), ""}
 	c.awaits("/", "Full: the backlog is at its limit", "See the errors", ">Instances<")
-	for _, path := range []string{"/parked", "/find?id=" + id.String()} {
-		text := c.get(path)
-		c.sees(text, "type is set aside")
-		c.misses(text, "topic is set aside")
-	}
+	c.sees(c.get("/parked?state=retry"), "the bank is down")
 }
 
 func TestLossIsShown(t *testing.T) {

@@ -15,15 +15,13 @@ func (p *Page) doneWord(ctx context.Context) string {
 	return statusreport.ReadOutcomes(ctx, p.box).Word(ctx, uuid.Nil, outbox.Published)
 }
 
-// nameOutcomes rewords the state published and the reasons, if the outbox is a consumer's.
+// nameOutcomes replaces the state published, if the outbox is a consumer's.
 func (p *Page) nameOutcomes(ctx context.Context, list []placed) {
 	if len(list) == 0 {
 		return
 	}
 	outcomes := statusreport.ReadOutcomes(ctx, p.box)
-	words := statusreport.ReadWords(ctx, p.box)
 	for i, m := range list {
-		list[i].Reason = words.Reason(m.Reason)
 		list[i].State = outcomes.Word(ctx, m.ID, m.State)
 	}
 }

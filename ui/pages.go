@@ -13,7 +13,6 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
@@ -32,7 +31,6 @@ type parkedData struct {
 	Next      *outbox.Parked // the last message, if more follow
 	Reasons   []reasonRow
 	Sample    reasonSample
-	Words     statusreport.Words
 	// Elsewhere holds the states of the requested ids, if none of them is parked.
 	Elsewhere []placed
 }
@@ -85,7 +83,7 @@ func (p *Page) parked(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	data := parkedData{Search: s, AllStates: states, Messages: list, After: after, Words: statusreport.ReadWords(r.Context(), p.box)}
+	data := parkedData{Search: s, AllStates: states, Messages: list, After: after}
 	if len(list) > defaultRows {
 		data.Messages = list[:defaultRows]
 		data.Next = &data.Messages[defaultRows-1]
@@ -179,7 +177,6 @@ func (p *Page) message(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	m.Reason = statusreport.ReadWords(r.Context(), p.box).Reason(m.Reason)
 	data := messageData{
 		Parked: m, Payload: payloadOf(m.Payload, r.URL.Query().Get("payload") != ""),
 		Requeueable: m.State == outbox.Dead || (m.State == outbox.Retry || m.State == outbox.Scheduled) && m.DueIn.V > 0,

@@ -114,7 +114,7 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 		}
 		rows := reasons(slices.DeleteFunc(newest.All, minor))
 		if len(rows) > 0 {
-			r.Reason = statusreport.ReadWords(ctx, p.box).Reason(rows[0].Reason)
+			r.Reason = rows[0].Reason
 		}
 	}
 	return r, nil

@@ -94,17 +94,13 @@ func TestFullConsumer(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	s.Says(cli.ExitOK, "status", "published none on record", "relays 0 with a heartbeat")
 	box := boxOf(s)
-	id := uitest.Overfill(t, box).String()
+	uitest.Overfill(t, box)
 
 	const full, advised = "the backlog is at its limit, so all types wait", "parked --state retry --type order.placed"
 	s.Says(cli.ExitOK, "status", "FULL "+full, "see `outbox "+advised, "handled none on record", "lanes expired 0 instances")
 	hides(t, s.Says(cli.ExitOK, "status"), "published", "relays")
 	s.Says(cli.ExitOK, "status --json", `"at_limit": "`+full, advised, `"published": {`, `"relays": [`)
 	comesToSay(s, cli.ExitFinding, "health --max-age 1ns", full, advised)
-	for _, line := range []string{advised, "find " + id, "show " + id} {
-		hides(t, s.Says(cli.ExitOK, line, "type is set aside"), "topic is set aside")
-		hides(t, s.Says(cli.ExitOK, line+" --json", "topic is set aside"), "type is set aside")
-	}
 	s.Says(cli.ExitOK, advised, "the bank is down")
 
 	if c, err := statusreport.ReadConsumer(t.Context(), box); err != nil || c.AtLimit != "" {

@@ -43,12 +43,6 @@ const (
 	RequeuedPrefix = "undecodable, and waits an hour for a running receiver to decode it again: "
 )
 
-// Two of the causes that follow SetAsidePrefix.
-const (
-	SlowCause  = "its publishes are slow or fail"
-	AskedCause = "its destination asked for a pause"
-)
-
 // KindOf returns the kind of a stored reason.
 func KindOf(reason string) ReasonKind {
 	switch {

@@ -7,7 +7,7 @@
 //	unknown.go               controls that match no message
 //	consumer.go, loss.go     a consumer's receivers, and their losses
 //	outcome.go, receipts.go  what became of a consumer's message
-//	words.go                 a consumer's words for relays, topics and publishing
+//	words.go                 a consumer's words for relays and publishing
 package statusreport
 
 import (

@@ -7,7 +7,6 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // Words chooses between a producer's words and a consumer's, in texts for people. JSON and stored
@@ -39,23 +38,7 @@ func (w Words) Relay() string {
 	return "relay"
 }
 
-// Reason returns the text to show for a stored reason. A consumer sets types aside, not topics.
-func (w Words) Reason(stored string) string {
-	cause, setAside := strings.CutPrefix(stored, frozen.SetAsidePrefix)
-	ofHandler := w.Handlers || stored == frozen.BacklogText
-	if !setAside || !ofHandler {
-		return stored
-	}
-	switch cause {
-	case ": " + frozen.SlowCause:
-		cause = ": its handler is slow or fails"
-	case ": " + frozen.AskedCause:
-		cause = ": its handler asked for a pause"
-	}
-	return "type is set aside" + cause
-}
-
-// Finding returns the text to show for a finding or a warning.
+// Finding returns the text to show for a finding or a warning. It translates the finished text, which JSON still needs.
 func (w Words) Finding(text string) string {
 	if !w.Handlers {
 		return text

@@ -15,7 +15,6 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
-	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -117,8 +116,8 @@ func run(t *testing.T, r *receive.Receiver, source Source) (stop func()) {
 }
 
 // Overfill gives the outbox to the consumer "billing", and fills its backlog with the type order.placed.
-// It returns the id of a retry that has the reason of a message that was set aside.
-func Overfill(t *testing.T, box *outbox.Outbox) (setAside uuid.UUID) {
+// One message has failed with "the bank is down".
+func Overfill(t *testing.T, box *outbox.Outbox) {
 	t.Helper()
 	const never = 10_000 * time.Hour
 	quiet := slog.New(slog.DiscardHandler)
@@ -127,7 +126,7 @@ func Overfill(t *testing.T, box *outbox.Outbox) (setAside uuid.UUID) {
 		t.Fatal(err)
 	}
 	consumer.Handle(c, outbox.Event[*int]{Type: "order.placed"}, func(context.Context, *sql.Tx, *int) error {
-		return errors.New(frozen.SetAsidePrefix + ": the bank is down")
+		return errors.New("the bank is down")
 	})
 	setAside = uuid.New()
 	Hand(t, box, setAside)
@@ -148,5 +147,4 @@ func Overfill(t *testing.T, box *outbox.Outbox) (setAside uuid.UUID) {
 		list, _ := box.Receivers(t.Context())
 		return slices.ContainsFunc(list, func(s outbox.ReceiverState) bool { return s.Full })
 	})
-	return setAside
 }

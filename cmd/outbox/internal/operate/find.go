@@ -118,14 +118,14 @@ type foundMessage struct {
 }
 
 // reasonText returns the reason for a table. The marks of a loss and a recovery stand here, because scripts compare the state.
-func (m *foundMessage) reasonText(words statusreport.Words) string {
+func (m *foundMessage) reasonText() string {
 	if m.Loss {
 		return lossText(m.Headers)
 	}
 	if m.Recovered {
-		return strings.TrimSpace("(recovered) " + words.Reason(m.Reason))
+		return strings.TrimSpace("(recovered) " + m.Reason)
 	}
-	return words.Reason(m.Reason)
+	return m.Reason
 }
 
 // nowhere explains why a message was not found.
@@ -136,7 +136,7 @@ func nowhere(all []scope.Outcome) string {
 	if slices.ContainsFunc(all, func(o scope.Outcome) bool { return o.State == statusreport.Moved }) {
 		return "is in none of the outboxes searched: look where the moved ones went"
 	}
-	return "is nowhere: never committed here, or delivered or discarded and then purged"
+	return "is nowhere: never committed here, or published or discarded and then purged"
 }
 
 // listJob returns a job that lists found messages.
@@ -288,13 +288,12 @@ func foundRows(ctx context.Context, p *cli.Process, o *database.Opened, found []
 		return nil
 	}
 	outcomes := statusreport.ReadOutcomes(ctx, o.Outbox)
-	words := statusreport.ReadWords(ctx, o.Outbox)
 	short := cli.ClipFor(p.Stdout)
 	for _, m := range found {
 		row := []string{
 			m.ID, outcomes.Word(ctx, m.id, m.State), cli.Age(m.standing.Since), cli.Age(m.standing.Age),
 			short(keyText(m.standing.Key), 40), short(m.Topic, 40), short(m.Type, 40),
-			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn, m.Loss), short(cmp.Or(m.reasonText(words), "-"), 80), short(m.headerText(), 80),
+			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn, m.Loss), short(cmp.Or(m.reasonText(), "-"), 80), short(m.headerText(), 80),
 		}
 		if payload {
 			row = append(row, short(m.payloadText(), 80))

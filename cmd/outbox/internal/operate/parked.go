@@ -33,9 +33,6 @@ page at a time. All filters must match; without any, it lists everything. Long k
 and reasons are shortened on a terminal, but not in a pipe. --json includes the
 headers, and with --payload the payloads.
 
-A consumer's reason "type is set aside" is stored in other words. --json shows the
-stored text, which --error and --exact-error compare.
-
 It takes the filters of discard. Ready messages are not parked, so --state any and
 --state unscheduled leave them out, and say so.` + scope.Help,
 	Examples: `
@@ -136,7 +133,6 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 			return scope.Reply{}, err
 		}
 	}
-	words := statusreport.ReadWords(ctx, o.Outbox)
 	short := cli.ClipFor(p.Stdout)
 	for i, m := range list {
 		if m.Loss {
@@ -144,7 +140,7 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 		}
 		r.Rows = append(r.Rows, []string{
 			fmt.Sprint(m.Pos), uuid.UUID(m.ID).String(), m.State, short(keyText(m.Key), 40), short(m.Topic, 40), short(m.Type, 40),
-			fmt.Sprint(m.Attempts), dueText(m.DueIn, m.Loss), m.ParkedAt.UTC().Format(time.RFC3339), short(words.Reason(m.Reason), 80),
+			fmt.Sprint(m.Attempts), dueText(m.DueIn, m.Loss), m.ParkedAt.UTC().Format(time.RFC3339), short(m.Reason, 80),
 		})
 	}
 	// A listing with payloads is often for an edit, which would miss the ready messages.

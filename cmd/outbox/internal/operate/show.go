@@ -58,7 +58,7 @@ func showJob(id uuid.UUID, payload, raw, asJSON bool) scope.Job {
 		r := scope.Reply{JSON: found[0], Weight: 1}
 		if !raw {
 			state := statusreport.ReadOutcomes(ctx, o.Outbox).Word(ctx, id, found[0].State)
-			r.Rows = found[0].details(state, statusreport.ReadWords(ctx, o.Outbox))
+			r.Rows = found[0].details(state)
 		}
 		return r, nil
 	}
@@ -85,7 +85,7 @@ func showJob(id uuid.UUID, payload, raw, asJSON bool) scope.Job {
 }
 
 // details returns a row for each fact of the message.
-func (m *foundMessage) details(state string, words statusreport.Words) [][]string {
+func (m *foundMessage) details(state string) [][]string {
 	rows := [][]string{
 		{"id", m.ID},
 		{"state", state + " for " + cli.Age(m.standing.Since)},
@@ -100,7 +100,7 @@ func (m *foundMessage) details(state string, words statusreport.Words) [][]strin
 	if m.standing.DueIn.Valid {
 		rows = append(rows, []string{"due in", dueText(m.standing.DueIn, m.Loss)})
 	}
-	for _, row := range [][]string{{"reason", m.reasonText(words)}, {"earlier failure", words.Reason(m.EarlierFailure)}, {"malformed headers", m.RawHeaders}} {
+	for _, row := range [][]string{{"reason", m.reasonText()}, {"earlier failure", m.EarlierFailure}, {"malformed headers", m.RawHeaders}} {
 		if row[1] != "" {
 			rows = append(rows, row)
 		}
