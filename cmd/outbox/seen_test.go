@@ -108,6 +108,15 @@ func TestFullConsumer(t *testing.T) {
 	}
 }
 
+// giveToConsumer records that the named consumer handles the outbox.
+func giveToConsumer(t *testing.T, s *cmdtest.Shell, name string) {
+	t.Helper()
+	box := boxOf(s)
+	if err := (control.Handlers{}).Replace(t.Context(), engine.Of(box).Table, box.DB(), control.Handlers{Consumer: name}); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Handlers alone do not make an outbox a consumer's, since a producer's relay may route some topics to them.
 func TestWordsWithoutReceivers(t *testing.T) {
 	for name, want := range map[string]struct{ status, health string }{
@@ -115,10 +124,7 @@ func TestWordsWithoutReceivers(t *testing.T) {
 		"billing": {"relays 0", "no relay works on it: start a relay"},
 	} {
 		s := cmdtest.Migrated(t)
-		box := boxOf(s)
-		if err := (control.Handlers{}).Replace(t.Context(), engine.Of(box).Table, box.DB(), control.Handlers{Consumer: name}); err != nil {
-			t.Fatal(err)
-		}
+		giveToConsumer(t, s, name)
 		s.EnqueueKeys("orders", 1, "k")
 		s.Says(cli.ExitOK, "status", want.status)
 		comesToSay(s, cli.ExitFinding, "health --max-age 1ns", want.health)

@@ -53,6 +53,9 @@ func TestHealthTellsStandstillFromBacklog(t *testing.T) {
 				test.want = "unhealthy" // the machine stalled, so health may name a different cause
 			}
 			s.Says(test.code, "health --max-age 1h", test.want)
+
+			giveToConsumer(t, s, "outbox")
+			hides(t, s.Says(test.code, "health --max-age 1h"), " relay", "publish", " broker")
 		})
 	}
 }

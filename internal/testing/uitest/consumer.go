@@ -128,8 +128,7 @@ func Overfill(t *testing.T, box *outbox.Outbox) {
 	consumer.Handle(c, outbox.Event[*int]{Type: "order.placed"}, func(context.Context, *sql.Tx, *int) error {
 		return errors.New("the bank is down")
 	})
-	setAside = uuid.New()
-	Hand(t, box, setAside)
+	Hand(t, box, uuid.New())
 	if err := c.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -136,7 +136,7 @@ func nowhere(all []scope.Outcome) string {
 	if slices.ContainsFunc(all, func(o scope.Outcome) bool { return o.State == statusreport.Moved }) {
 		return "is in none of the outboxes searched: look where the moved ones went"
 	}
-	return "is nowhere: never committed here, or published or discarded and then purged"
+	return "is nowhere: it was not enqueued or received here, or is no longer kept"
 }
 
 // listJob returns a job that lists found messages.
