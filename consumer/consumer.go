@@ -178,7 +178,7 @@ func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Cons
 			return err
 		}
 		if _, err := o.Migrate(ctx); err != nil { // it may take longer than a try
-			return err
+			return fmt.Errorf("cannot create or upgrade its tables; their owner can run `outbox migrate --prefix %s`: %w", cfg.Name, err)
 		}
 		return o.Check(ctx)
 	}

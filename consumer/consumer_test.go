@@ -246,6 +246,22 @@ func TestOutgoingMessageIsNotSkipped(t *testing.T) {
 	f.deliver("enqueued here, not received")
 }
 
+func TestOpenSaysHowToMigrate(t *testing.T) {
+	db, err := sqlite.Open(filepath.Join(t.TempDir(), "billing.db"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = db.Close() }()
+	db.SetMaxOpenConns(1)
+	if _, err := db.ExecContext(t.Context(), "PRAGMA max_page_count = 2"); err != nil { // no room for the tables
+		t.Fatal(err)
+	}
+	_, err = consumer.Open(t.Context(), db, sqlite.New(), consumer.Config{Name: "billing"})
+	if want := "`outbox migrate --prefix billing`"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want an error with %s", err, want)
+	}
+}
+
 func TestOpenCreatesItsOwnTables(t *testing.T) {
 	db, err := sqlite.Open(filepath.Join(t.TempDir(), "billing.db"))
 	if err != nil {

@@ -51,7 +51,7 @@ func TestDeadlockEndsAllBatchesAndIsLogged(t *testing.T) {
 	})
 }
 
-// The recipe is that of docs/consume/handlers.md.
+// The recipe is that of docs/consume/transactions.md.
 func TestHandlerSwitchesToATenantsSchema(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		tenants := []string{"A " + storetest.Random(), "B " + storetest.Random()}
