@@ -14,6 +14,7 @@ import (
 
 // The pages in reference/engines quote these examples.
 
+//nolint:testableexamples // it needs a database
 func Example_postgres() {
 	ctx := context.Background()
 	db, err := postgres.Open("postgres://app:secret@db:5432/shop?sslmode=verify-full")
@@ -29,6 +30,7 @@ func Example_postgres() {
 	}
 }
 
+//nolint:testableexamples // it needs a database
 func Example_mysql() {
 	ctx := context.Background()
 	db, err := mysql.Open("mysql://app:secret@db:3306/shop?tls=true")
@@ -44,6 +46,7 @@ func Example_mysql() {
 	}
 }
 
+//nolint:testableexamples // it needs a database
 func Example_sqlite() {
 	ctx := context.Background()
 	db, err := sqlite.Open("shop.db")
@@ -59,6 +62,7 @@ func Example_sqlite() {
 	}
 }
 
+//nolint:testableexamples // it needs a database
 func Example_sqlserver() {
 	ctx := context.Background()
 	db, err := sqlserver.Open("sqlserver://app:secret@db:1433?database=shop")
@@ -74,6 +78,7 @@ func Example_sqlserver() {
 	}
 }
 
+//nolint:testableexamples // it needs a database
 func Example_oracle() {
 	ctx := context.Background()
 	db, err := oracle.Open("oracle://app:secret@db:1521/shop")

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
+//nolint:testableexamples // it needs a database
 func Example_rotatingPassword() {
 	ctx, dsn := context.Background(), os.Getenv("DSN")
 

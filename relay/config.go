@@ -124,49 +124,49 @@ func (c Config) withDefaults() (Config, error) {
 	number := func(name string, v *int, def int) {
 		*v = cmp.Or(*v, def)
 		if *v < 0 {
-			errs = append(errs, fmt.Errorf("Config.%s must be positive, got %d", name, *v))
+			errs = append(errs, fmt.Errorf("%s must be positive, got %d", name, *v))
 		}
 	}
 	duration := func(name string, v *time.Duration, def, least time.Duration) {
 		*v = cmp.Or(*v, def)
 		if *v < least {
-			errs = append(errs, fmt.Errorf("Config.%s must be at least %v, got %v", name, least, *v))
+			errs = append(errs, fmt.Errorf("%s must be at least %v, got %v", name, least, *v))
 		}
 	}
 	upperBound := func(pair string, v *time.Duration, def, lower time.Duration) {
 		*v = cmp.Or(*v, def)
 		if *v < lower {
-			errs = append(errs, fmt.Errorf("Config.%sMax must be at least Config.%sMin (%v), got %v", pair, pair, lower, *v))
+			errs = append(errs, fmt.Errorf("%sMax must be at least %sMin (%v), got %v", pair, pair, lower, *v))
 		}
 	}
-	number("Workers", &c.Workers, 4)
-	number("Batch", &c.Batch, 500)
-	number("PublishConcurrency", &c.PublishConcurrency, 32)
-	number("PublishSize", &c.PublishSize, 500)
-	number("MaxAttempts", &c.MaxAttempts, 20)
+	number("Config.Workers", &c.Workers, 4)
+	number("Config.Batch", &c.Batch, 500)
+	number("Config.PublishConcurrency", &c.PublishConcurrency, 32)
+	number("Config.PublishSize", &c.PublishSize, 500)
+	number("Config.MaxAttempts", &c.MaxAttempts, 20)
 	c.BatchBytes = cmp.Or(c.BatchBytes, 16<<20)
 	if c.BatchBytes < 0 {
 		errs = append(errs, fmt.Errorf("Config.BatchBytes must be positive, got %d", c.BatchBytes))
 	}
-	duration("Lease", &c.Lease, 15*time.Second, time.Second)
-	duration("Turn", &c.Turn, 2*time.Second, time.Millisecond)
-	duration("PollMin", &c.PollMin, 25*time.Millisecond, time.Millisecond)
-	upperBound("Poll", &c.PollMax, time.Second, c.PollMin)
-	duration("PublishTimeout", &c.PublishTimeout, handling.DefaultTimeout, time.Millisecond)
-	duration("RetryMin", &c.RetryMin, time.Second, time.Millisecond)
-	upperBound("Retry", &c.RetryMax, 5*time.Minute, c.RetryMin)
-	duration("BreakerMin", &c.BreakerMin, 500*time.Millisecond, time.Millisecond)
-	upperBound("Breaker", &c.BreakerMax, 30*time.Second, c.BreakerMin)
+	duration("Config.Lease", &c.Lease, 15*time.Second, time.Second)
+	duration("Config.Turn", &c.Turn, 2*time.Second, time.Millisecond)
+	duration("Config.PollMin", &c.PollMin, 25*time.Millisecond, time.Millisecond)
+	upperBound("Config.Poll", &c.PollMax, time.Second, c.PollMin)
+	duration("Config.PublishTimeout", &c.PublishTimeout, handling.DefaultTimeout, time.Millisecond)
+	duration("Config.RetryMin", &c.RetryMin, time.Second, time.Millisecond)
+	upperBound("Config.Retry", &c.RetryMax, 5*time.Minute, c.RetryMin)
+	duration("Config.BreakerMin", &c.BreakerMin, 500*time.Millisecond, time.Millisecond)
+	upperBound("Config.Breaker", &c.BreakerMax, 30*time.Second, c.BreakerMin)
 	const longest = 30 * 24 * time.Hour // a cap that keeps multiples of a duration from overflowing
 	c.BreakerMin = min(c.BreakerMin, longest)
 	c.BreakerMax = min(c.BreakerMax, longest)
-	duration("PurgeEvery", &c.PurgeEvery, time.Minute, time.Second)
-	duration("Grace", &c.Grace, 10*time.Second, time.Millisecond)
+	duration("Config.PurgeEvery", &c.PurgeEvery, time.Minute, time.Second)
+	duration("Config.Grace", &c.Grace, 10*time.Second, time.Millisecond)
 	if c.Heartbeat != NoHeartbeat {
-		duration("Heartbeat", &c.Heartbeat, 10*time.Second, 100*time.Millisecond)
+		duration("Config.Heartbeat", &c.Heartbeat, 10*time.Second, 100*time.Millisecond)
 	}
 	if c.InboxRetention != 0 {
-		duration("InboxRetention", &c.InboxRetention, 0, minInboxRetention)
+		duration("Config.InboxRetention", &c.InboxRetention, 0, minInboxRetention)
 	}
 	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
 	if c.Retention < 0 && c.Retention != NoRetention {

@@ -85,11 +85,11 @@ func (c Config) withDefaults() (Config, error) {
 	duration := func(name string, v *time.Duration, def time.Duration) {
 		*v = cmp.Or(*v, def)
 		if *v < 0 {
-			errs = append(errs, fmt.Errorf("Config.%s must be positive, got %v", name, *v))
+			errs = append(errs, fmt.Errorf("%s must be positive, got %v", name, *v))
 		}
 	}
-	duration("StatsEvery", &c.StatsEvery, defaultStatsEvery)
-	duration("StatsTimeout", &c.StatsTimeout, defaultStatsTimeout)
+	duration("Config.StatsEvery", &c.StatsEvery, defaultStatsEvery)
+	duration("Config.StatsTimeout", &c.StatsTimeout, defaultStatsTimeout)
 	c.StatsLimit = cmp.Or(c.StatsLimit, defaultStatsLimit)
 	if c.StatsLimit < 0 {
 		errs = append(errs, fmt.Errorf("Config.StatsLimit must be positive, got %d", c.StatsLimit))

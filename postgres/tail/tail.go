@@ -38,12 +38,12 @@ func (c Config) withDefaults() (Config, error) {
 	duration := func(name string, v *time.Duration, def, least time.Duration) {
 		*v = cmp.Or(*v, def)
 		if *v < least {
-			errs = append(errs, fmt.Errorf("Config.%s must be at least %v, got %v", name, least, *v))
+			errs = append(errs, fmt.Errorf("%s must be at least %v, got %v", name, least, *v))
 		}
 	}
-	duration("Every", &c.Every, 10*time.Second, 10*time.Millisecond)
-	duration("RetryMin", &c.RetryMin, 250*time.Millisecond, time.Millisecond)
-	duration("RetryMax", &c.RetryMax, 30*time.Second, c.RetryMin)
+	duration("Config.Every", &c.Every, 10*time.Second, 10*time.Millisecond)
+	duration("Config.RetryMin", &c.RetryMin, 250*time.Millisecond, time.Millisecond)
+	duration("Config.RetryMax", &c.RetryMax, 30*time.Second, c.RetryMin)
 	if c.Observe == nil {
 		c.Observe = func(Event) {}
 	}

@@ -194,7 +194,7 @@ func (b *brokerURL) required(name, example string) []string {
 func (b *brokerURL) has(name string) bool { return b.options[name] != "" }
 
 // otherNames holds the settings whose option or variable is not named after their Go field.
-var otherNames = map[string]string{
+var otherNames = map[string]string{ //nolint:gosec // names of variables, not secrets
 	"max-len": "option maxlen",
 	"secrets": "OUTBOX_WEBHOOK_SECRETS or option secrets_file",
 	"header":  "OUTBOX_WEBHOOK_AUTHORIZATION or option authorization_file",

@@ -101,7 +101,7 @@ func NumberFlag(fs *flag.FlagSet, p *int, name, usage string) {
 var VariableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
 // otherNames holds the settings whose flag or variable is not named after their Go field.
-var otherNames = map[string]string{
+var otherNames = map[string]string{ //nolint:gosec // names of variables, not secrets
 	"hosts":    "--host",
 	"user":     "OUTBOX_UI_USER",
 	"token":    "OUTBOX_UI_TOKEN or --token-file",
