@@ -8,6 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/postgres"
 )
 
+//nolint:testableexamples // it needs a database
 func ExampleOpenWithPassword() {
 	// For RDS, call BuildAuthToken of the AWS SDK's package feature/rds/auth here.
 	newToken := func(_ context.Context, endpoint, user string) (string, error) {
