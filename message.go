@@ -26,7 +26,7 @@ type Message struct {
 	// ID identifies the message permanently; consumers deduplicate by it. If it is zero,
 	// Enqueue generates a version 7 UUID. In the transaction of a handler of single messages, it derives
 	// that UUID from the handled message's, so that a run after a failover yields the same one.
-	// The time in such an id is not that of the Enqueue.
+	// docs/consume/follow-ups.md has the limits. The time in such an id is not that of the Enqueue.
 	ID uuid.UUID
 	// Topic is where the message goes. The publisher decides what it means.
 	Topic string

@@ -45,7 +45,8 @@ func (o *Outbox) writeFollowUps(ctx context.Context, tx Tx, run *followup.Run, m
 	messages = slices.Clone(messages)
 	for i, m := range messages {
 		if lacksID(m) {
-			messages[i].ID = run.NextID(followup.Kind{Outbox: o.tables, Topic: m.Topic, Type: m.Type, Key: m.Key, HasKey: m.HasKey()})
+			kind := followup.Kind{Outbox: o.tables, Topic: m.Topic, Type: m.Type, Key: m.Key, HasKey: m.HasKey()}
+			messages[i].ID = run.NextID(kind, m.Payload, m.Headers)
 		}
 	}
 	ids, err := o.write(ctx, tx, messages)

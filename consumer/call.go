@@ -129,7 +129,10 @@ func (t *transaction) callOne(ctx context.Context, i int, messages []relay.Messa
 
 // cause returns the cause of the follow-ups that the handler with index i enqueues for m.
 func (c *Consumer) cause(i int, m *relay.Message) followup.Cause {
-	cause := followup.Cause{Inbox: c.outbox.Tables(), Consumer: c.cfg.Name, Group: c.cfg.Receive.Name, Source: c.sourceName, Handler: i, ID: m.ID}
+	cause := followup.Cause{
+		Inbox: c.outbox.Tables(), Consumer: c.cfg.Name, Group: c.cfg.Receive.Name, Source: c.sourceName, Grouped: c.grouped,
+		Handler: i, ID: m.ID,
+	}
 	if m.Headers[outbox.HeaderEdited] != "" {
 		cause.Edit = string(m.Payload)
 	}

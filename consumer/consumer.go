@@ -77,6 +77,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/trail"
@@ -138,6 +139,7 @@ type Consumer struct {
 	lease      time.Duration
 	flagUse    flagUse
 	sourceName string
+	grouped    bool // it reads a group or a queue, which no other consumer shares
 	receiver   *receive.Receiver
 	relay      atomic.Pointer[relay.Relay] // that of the latest Run
 	handlers   map[string]*handler
@@ -212,6 +214,8 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	c.identity = &handling.Consumer{Name: cfg.Name, Receives: cfg.Source != nil, Flush: c.receipts.flush}
 	if cfg.Source != nil {
 		c.sourceName = fmt.Sprint(cfg.Source) // in a test, it may be a placeholder whose String panics
+		_, pushed := receive.As[passthrough.Pushed](cfg.Source)
+		c.grouped = !pushed
 	}
 	var err error
 	c.inbox, err = inbox.New(o.Dialect(), inbox.Config{Schema: o.Tables().Schema, Prefix: o.Tables().Prefix, TxOptions: cfg.TxOptions})

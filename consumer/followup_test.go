@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/deadlock"
 	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -35,7 +36,7 @@ func newShipper(t *testing.T, name string) *shipper {
 	t.Helper()
 	s := &shipper{fixture: &fixture{t: t}, box: outboxtest.New(t, outbox.Config{}), keys: []string{"a", "b", ""}, ids: map[string]uuid.UUID{}}
 	var err error
-	s.Consumer, err = consumer.Open(t.Context(), s.box.DB(), deadlock.Allow(s.box.Dialect()), consumer.Config{Name: name})
+	s.Consumer, err = consumer.Open(t.Context(), s.box.DB(), deadlock.Allow(s.box.Dialect()), consumer.Config{Name: name, Source: groupSource{name: "orders"}})
 	s.must(err)
 	for handler := range 2 {
 		consumer.Handle(s.Consumer, exported, func(_ context.Context, tx *sql.Tx, step int64) error {
@@ -175,4 +176,34 @@ func TestTenantsYieldOtherIDs(t *testing.T) {
 		f.deliver("", exports(1)...)
 	}
 	wantDistinct(t, ids, 4)
+}
+
+// Without a broker's group, two tenants with equal settings can get one message. Only equal answers may share an id.
+func TestContentTellsTenantsApart(t *testing.T) {
+	hooks, err := webhook.NewSource(webhook.SourceConfig{Unsigned: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wrapped := receive.Wrap(hooks, func(ctx context.Context, all []receive.Delivery, next func(context.Context, []receive.Delivery) error) error {
+		return next(ctx, all)
+	})
+	for name, source := range map[string]receive.Source{"no source": nil, "webhooks": hooks, "wrapped": wrapped} {
+		t.Run(name, func(t *testing.T) {
+			var ids []uuid.UUID
+			for _, answer := range []struct{ payload, tenant string }{{"1", "eu"}, {"2", "eu"}, {"1", "us"}, {"1", "eu"}} {
+				box := outboxtest.New(t, outbox.Config{})
+				f := &fixture{t: t, Consumer: outboxtest.NewConsumer(t, box, consumer.Config{Name: "billing", Source: source})}
+				consumer.Handle(f.Consumer, exported, func(ctx context.Context, tx *sql.Tx, _ int64) error {
+					got, err := box.Enqueue(ctx, tx, outbox.Message{
+						Topic: "reports", Type: "report", Payload: []byte(answer.payload), Headers: map[string]string{"tenant": answer.tenant},
+					})
+					ids = append(ids, got...)
+					return err
+				})
+				f.deliver("", exports(1)...)
+			}
+			wantDistinct(t, ids[:3], 3)
+			wantDistinct(t, ids, 3)
+		})
+	}
 }

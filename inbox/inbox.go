@@ -121,8 +121,8 @@ func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
 // whether f ran and committed; false with a nil error means a duplicate. Each consumer
 // has its own set of ids. If f enqueues messages, the commit wakes their outbox's relays.
 //
-// If messageID is a UUID, the messages that f enqueues in tx get ids that are derived from it, as in package consumer.
-// So a run after a failover yields the same ids. If one of them is still ready or scheduled, Handle starts
+// If messageID is a UUID, the messages that f enqueues in tx get ids that are derived from it and from their content.
+// So a run after a failover yields the same ids for the same messages. If one of them is still ready or scheduled, Handle starts
 // over with random ids. Any other messageID may mean another message in another database, and so yields random ids.
 //
 // If two calls get the same message at once, the second waits for the first. It returns

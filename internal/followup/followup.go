@@ -7,6 +7,8 @@ package followup
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -19,15 +21,17 @@ import (
 type Cause struct {
 	Inbox    dialect.Tables
 	Consumer string
-	// Group and Source tell apart consumers of one name, such as those of two tenants. Both get a message only if these differ.
+	// Group and Source tell apart consumers of one name, such as those of two tenants.
 	Group, Source string
-	Handler       int // its index among the handlers of the message's type
-	ID            [16]byte
-	Edit          string // the payload, if an operator has edited it
+	// Grouped reports whether a broker gives each message to only one consumer with that Group and Source. Otherwise
+	// another database may handle the same cause, and only their content tells its follow-ups from ours.
+	Grouped bool
+	Handler int // its index among the handlers of the message's type
+	ID      [16]byte
+	Edit    string // the payload, if an operator has edited it
 }
 
-// A Kind holds the parts of a follow-up that go into its id. The payload, the headers and the delay
-// are left out, because they often depend on the time.
+// A Kind holds the parts of a follow-up that always go into its id.
 type Kind struct {
 	Outbox           dialect.Tables
 	Topic, Type, Key string
@@ -76,15 +80,24 @@ func (r *Run) MarkTaken() { r.attempt.taken.Store(true) }
 
 // NextID returns the id of the next follow-up of a kind, as a version 7 UUID. Each kind is counted
 // separately, so a run that skips or reorders some kinds gives the others the same ids.
-func (r *Run) NextID(k Kind) [16]byte {
+//
+// The payload and the headers often depend on the time, so they count only if the cause is not Grouped.
+func (r *Run) NextID(k Kind, payload []byte, headers map[string]string) [16]byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.counts[k]++
 	c := &r.cause
-	id := hash(
+	parts := []string{
 		c.Inbox.Schema, c.Inbox.Prefix, c.Consumer, c.Group, c.Source, strconv.Itoa(c.Handler), string(c.ID[:]), c.Edit,
 		k.Outbox.Schema, k.Outbox.Prefix, k.Topic, k.Type, k.Key, strconv.FormatBool(k.HasKey), strconv.Itoa(r.counts[k]),
-	)
+	}
+	if !c.Grouped {
+		parts = append(parts, string(payload))
+		for _, name := range slices.Sorted(maps.Keys(headers)) {
+			parts = append(parts, name, headers[name])
+		}
+	}
+	id := hash(parts)
 	if version := c.ID[6] >> 4; version == 7 {
 		copy(id[:6], c.ID[:6]) // the cause's time keeps new ids together in an index
 	}
@@ -94,7 +107,7 @@ func (r *Run) NextID(k Kind) [16]byte {
 }
 
 // hash returns the first half of the SHA-256 of the parts, each preceded by its length.
-func hash(parts ...string) [16]byte {
+func hash(parts []string) [16]byte {
 	var all []byte
 	for _, part := range parts {
 		all = binary.AppendUvarint(all, uint64(len(part)))
