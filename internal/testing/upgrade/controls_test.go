@@ -25,6 +25,16 @@ func (l *load) control(o *outbox.Outbox) int64 {
 	must(l.t, err)
 	must(l.t, errors.Join(operator.Pause(ctx, outbox.Scope{Topic: "paused"}, 0), operator.Pace(ctx, outbox.Scope{Topic: "paced"}, 1.0/3600)))
 	l.resting.Store(true) // after a migration, this takes up to 30 seconds
+	// A relay that started before the list of relays existed is missing from Obedience until its next heartbeat.
+	l.until("the current relay's heartbeat", func() bool {
+		relays, _ := o.Relays(ctx)
+		for _, r := range relays {
+			if r.Owner == currentOwner {
+				return true
+			}
+		}
+		return false
+	})
 	l.until("the current relay to obey", func() bool {
 		ob, err := o.Obedience(ctx)
 		return err == nil && len(ob.Pending)+len(ob.Unaware) == 0

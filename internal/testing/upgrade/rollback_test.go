@@ -313,9 +313,11 @@ func (l *load) produceReleased(p program) (stop func()) {
 	})
 }
 
+const currentOwner = "current"
+
 // runCurrent starts the current program's producer and relay.
 func (l *load) runCurrent(o *outbox.Outbox) (stop func()) {
-	r, err := relay.New(o, l, relay.Config{BreakerMax: time.Second})
+	r, err := relay.New(o, l, relay.Config{Owner: currentOwner, BreakerMax: time.Second})
 	if err != nil {
 		l.t.Fatal(err)
 	}
