@@ -105,7 +105,7 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 		Findings: p.findings(problems, now, consumer), Warnings: append(warnings, shown.Warnings...), Database: found, Consumer: consumer,
 		Controls: shown, Paused: controls.Paused(), PausedAll: controls.PausedAll(),
 		Consumes: consumer.Exists() || p.doneWord(ctx) != outbox.Published,
-		Words:    statusreport.ReadWords(ctx, p.box),
+		Words:    statusreport.ReadWords(ctx, p.box, consumer),
 	}
 	for i, f := range data.Findings {
 		data.Findings[i].Text = data.Words.Finding(f.Text)

@@ -16,8 +16,8 @@ type Words struct {
 	Handlers bool
 }
 
-// ReadWords returns the words for o. It ignores errors, which older grants cause.
-func ReadWords(ctx context.Context, o *outbox.Outbox) Words {
+// ReadWords returns the words for o, whose receivers are in c. It ignores errors, which older grants cause.
+func ReadWords(ctx context.Context, o *outbox.Outbox, c Consumer) Words {
 	state, _ := control.Read(ctx, engine.Of(o).Table, o.DB())
 	switch state.Handlers.Consumer {
 	case "":
@@ -26,8 +26,7 @@ func ReadWords(ctx context.Context, o *outbox.Outbox) Words {
 		return Words{Handlers: true}
 	}
 	// Without a receiver, it may be a producer's outbox whose relay routes some topics to handlers.
-	receivers, _ := o.Receivers(ctx)
-	return Words{Handlers: len(receivers) > 0}
+	return Words{Handlers: c.Exists()}
 }
 
 // Relay returns the word for a process that delivers the outbox's messages.

@@ -233,7 +233,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 	}
 	var words statusreport.Words
 	if len(findings) > 0 {
-		words = statusreport.ReadWords(ctx, o.Outbox)
+		words = statusreport.ReadWords(ctx, o.Outbox, consumer)
 	}
 	for i, line := range lines {
 		lines[i] = cli.Printable(o.Address(words.Finding(line)))

@@ -272,7 +272,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		Consumer:  consumerJSON(consumer), ReceiversError: consumer.Unknown,
 		controlsReport: controlsJSON(controls),
 	}
-	words := statusreport.ReadWords(ctx, o.Outbox)
+	words := statusreport.ReadWords(ctx, o.Outbox, consumer)
 	relays := r.addRelays(ctx, o, words)
 	if advice := statusreport.LaneAdvice(len(r.Relays), r.Lanes, consumer); advice != "" {
 		r.Advice = append(r.Advice, advice)
