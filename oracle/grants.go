@@ -13,14 +13,7 @@ func (s *store) Grants() string { return s.tableGrants(nil) + s.routineGrants(ni
 
 // GrantsTo implements [optional.RoleGranter].
 func (s *store) GrantsTo(o optional.GrantOptions) (string, error) {
-	to, err := sqlstore.NewGrantees(o.Names, quoteGrantee)
-	if err != nil {
-		return "", err
-	}
-	if o.Plain {
-		return s.tableGrants(to), nil
-	}
-	return s.tableGrants(to) + s.routineGrants(to), nil
+	return sqlstore.GrantsTo(o, quoteGrantee, s.tableGrants, s.routineGrants)
 }
 
 // quoteGrantee quotes a user or role. SQL*Plus would take an ampersand for a variable.

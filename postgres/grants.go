@@ -16,14 +16,7 @@ func (s *store) Grants() string {
 
 // GrantsTo implements [optional.RoleGranter].
 func (s *store) GrantsTo(o optional.GrantOptions) (string, error) {
-	to, err := sqlstore.NewGrantees(o.Names, quoteGrantee)
-	if err != nil {
-		return "", err
-	}
-	if o.Plain {
-		return s.tableGrants(to), nil
-	}
-	return s.tableGrants(to) + s.citusGrants(to) + s.routineGrants(to), nil
+	return sqlstore.GrantsTo(o, quoteGrantee, s.tableGrants, s.citusGrants, s.routineGrants)
 }
 
 // quoteGrantee quotes a role so that it can also stand in a literal or a block. There, the meaning of a backslash would depend on a setting.

@@ -15,8 +15,26 @@ import (
 // Grantees maps roles to their quoted names. A role that is missing has its default name.
 type Grantees map[string]string
 
-// NewGrantees checks and quotes [optional.GrantOptions.Names]. quote adds the engine's own checks.
-func NewGrantees(names map[string]string, quote func(string) (string, error)) (Grantees, error) {
+// GrantsTo implements [optional.RoleGranter] for an engine. tables renders the grants of its tables, and extras
+// render those that plain grants leave out.
+func GrantsTo(o optional.GrantOptions, quote func(string) (string, error), tables func(Grantees) string, extras ...func(Grantees) string) (string, error) {
+	to, err := newGrantees(o.Names, quote)
+	if err != nil {
+		return "", err
+	}
+	if o.Plain {
+		return tables(to), nil
+	}
+	var b strings.Builder
+	b.WriteString(tables(to))
+	for _, extra := range extras {
+		b.WriteString(extra(to))
+	}
+	return b.String(), nil
+}
+
+// newGrantees checks and quotes [optional.GrantOptions.Names]. quote adds the engine's own checks.
+func newGrantees(names map[string]string, quote func(string) (string, error)) (Grantees, error) {
 	g := Grantees{}
 	for _, role := range optional.Roles {
 		name, ok := names[role]
