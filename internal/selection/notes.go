@@ -62,8 +62,8 @@ func (p *Plan) Notes() (notes Notes) {
 	}
 	notes.Count(p.Losses, "notice", "this brings back %s of a loss, and that alarm")
 	if p.Racing {
-		notes.Some(p.Unpaused, "are not paused by topic or type, so relays may send newer ones of their keys meanwhile, and older ones twice: "+
-			"`outbox pause --topic TOPIC --wait` stops those that still wait")
+		notes.Count(p.Unpaused, "message", "the topic and type of %s are not paused, so relays may send newer messages of the same key meanwhile, "+
+			"and older ones twice: `outbox pause --topic TOPIC --wait` stops those that still wait")
 	}
 	notes.Some(p.Delayed, "will be scheduled again, for the original due time")
 	notes.Some(p.CameDue, "came due while discarded, and may arrive out of order: a scheduled message follows all that its key has by now")
