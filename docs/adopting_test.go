@@ -25,7 +25,7 @@ func snapshot(ctx context.Context, o *outbox.Outbox, order int64) error {
 		if err != nil {
 			return err
 		}
-		key := fmt.Sprint(order)
+		key := fmt.Sprint("order-", order)
 		_, err = o.Enqueue(ctx, tx, outbox.Message{
 			// A stable id makes a repeated snapshot a duplicate.
 			ID:    uuid.NewSHA1(uuid.NameSpaceURL, []byte("urn:shop:snapshot-2026:"+key)),
@@ -68,7 +68,7 @@ func TestSnapshots(t *testing.T) {
 						if _, err := tx.ExecContext(ctx, "UPDATE orders SET state = $1 WHERE id = $2", state, i); err != nil {
 							return err
 						}
-						_, err := o.Enqueue(ctx, tx, outbox.Message{Topic: "orders", Key: fmt.Sprint(i), Type: "order.changed", Payload: []byte(state)})
+						_, err := o.Enqueue(ctx, tx, outbox.Message{Topic: "orders", Key: fmt.Sprint("order-", i), Type: "order.changed", Payload: []byte(state)})
 						return err
 					})
 					if err != nil {
@@ -89,13 +89,13 @@ func TestSnapshots(t *testing.T) {
 		}
 		for i := range orders {
 			before := "new"
-			for _, m := range broker.ByKey(fmt.Sprint(i)) {
+			for _, m := range broker.ByKey(fmt.Sprint("order-", i)) {
 				if m.Type == "order.snapshot" && string(m.Payload) != before {
 					t.Errorf("order %d: a snapshot has state %q, want %q from the preceding change", i, m.Payload, before)
 				}
 				before = string(m.Payload)
 			}
-			if got := len(broker.ByKey(fmt.Sprint(i))); got != changes+1 || before != fmt.Sprint("state ", changes-1) {
+			if got := len(broker.ByKey(fmt.Sprint("order-", i))); got != changes+1 || before != fmt.Sprint("state ", changes-1) {
 				t.Errorf("order %d: got %d messages ending in %q, want %d ending in the last state", i, got, before, changes+1)
 			}
 		}

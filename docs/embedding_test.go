@@ -27,6 +27,7 @@ import (
 // useOwnPool returns an outbox on the service's pool. The tables must exist.
 func useOwnPool(ctx context.Context, db *sql.DB) (*outbox.Outbox, error) {
 	db.SetMaxOpenConns(20)
+	db.SetMaxIdleConns(20)
 	db.SetConnMaxLifetime(time.Minute) // leave the old primary after a failover
 	box, err := outbox.New(db, postgres.New(), outbox.Config{})
 	if err != nil {

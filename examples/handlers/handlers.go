@@ -78,8 +78,11 @@ func handleReminders(billing *consumer.Consumer) {
 			return err
 		}
 		err = fmt.Errorf("the mailer answered %s", answer.Status)
-		if answer.StatusCode == http.StatusTooManyRequests {
+		switch answer.StatusCode {
+		case http.StatusTooManyRequests:
 			return consumer.RetryLater(err, time.Minute)
+		case http.StatusServiceUnavailable:
+			return consumer.Unavailable(err)
 		}
 		return err
 	})
