@@ -37,12 +37,13 @@ spec:
       authenticationRef:
         name: billing-scaler
     # Only a running instance purges old rows, and notices a loss or a restore.
+    # It purges the inbox only after its first hour.
     - name: daily
       type: cron
       metadata:
         timezone: Etc/UTC
         start: 0 3 * * *
-        end: 15 3 * * *
+        end: 30 4 * * *
         desiredReplicas: "1"
 ---
 apiVersion: keda.sh/v1alpha1
