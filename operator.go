@@ -136,7 +136,7 @@ func (p *Operator) Erase(ctx context.Context, key string) (n Erasure, err error)
 // hiddenKey stands for an erased key in the audit log.
 const hiddenKey = "(not recorded)"
 
-// hiding returns an Operator whose reason has the key replaced with hiddenKey.
+// hiding returns an Operator whose reason has the key replaced with "(key)".
 func (p *Operator) hiding(key string) *Operator {
 	if key == "" {
 		return p

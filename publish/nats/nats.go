@@ -56,7 +56,7 @@
 //
 // The consumer's position in the stream is stored with its messages. If the durable is ahead of it, as after a failover of
 // the database, the source reads the missing messages from the stream. It reports a [receive.Loss] if the stream no longer has
-// them, or if another consumer uses the durable. If another program has moved the durable while the source was stopped,
+// them, or if another consumer uses the durable. If another program has moved a durable that you created while the source was stopped,
 // the source waits for an operator. It never deletes a durable. docs/deliver/brokers/nats.md lists what it cannot see.
 //
 // JetStream splits messages among instances and redelivers them out of order. But it numbers all

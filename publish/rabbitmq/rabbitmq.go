@@ -147,7 +147,7 @@ type Config struct {
 	// messages are refused for good. A negative value refuses them at once. Default: 45s.
 	MissingGrace time.Duration
 	// PlainHeaders names the message headers that are also sent under their own names. "*" selects all headers
-	// except those that begin with "x-". CC and BCC are never sent; traceparent and tracestate always are.
+	// except those that begin with "x-". CC and BCC are never selected; traceparent and tracestate always are.
 	PlainHeaders []string
 	// Properties names the message headers that also set the property of the same name: correlation_id, reply_to, app_id,
 	// content_encoding, expiration or priority. A value that does not fit fails the message permanently. Default: none.

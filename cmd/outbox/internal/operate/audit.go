@@ -26,9 +26,9 @@ var Audit = cli.Command{
 	Keywords: "history audit-log",
 	Help: `
 Lists the changes that operators made, newest first: each requeue, edit, discard,
-undo, replay, skip, reread, purge, erase, pause, resume, pace and expire. What relays do by themselves is
-not listed. An action without an end is still running or its process died, so it is
-unknown how much it changed.` + scope.Help,
+undo, replay, skip, reread, purge, erase, pause, resume, pace, expire, takeover and drop
+of partitions. What relays do by themselves is not listed. An action without an end is
+still running or its process died, so it is unknown how much it changed.` + scope.Help,
 	Examples: `
   outbox audit --limit 20`,
 	FlagGroups: []cli.FlagGroup{{Title: "Paging flags", Names: "limit before"}},
@@ -37,7 +37,7 @@ unknown how much it changed.` + scope.Help,
 		s.ReadFlags(fs)
 		limit := fs.Int("limit", 50, "the maximum `number` of rows per outbox")
 		before := fs.Int64("before", 0, "list the page before this `pos`, the position that the previous page printed")
-		asJSON := fs.Bool("json", false, "print a JSON object: actions, and next_before if there are more")
+		asJSON := fs.Bool("json", false, "print a JSON object: actions, and next_before, which is null on the last page")
 		return func(ctx context.Context, p *cli.Process) error {
 			switch {
 			case *limit < 1 || *limit > maxListed:

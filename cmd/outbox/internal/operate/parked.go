@@ -54,7 +54,7 @@ It takes the filters of discard. Ready messages are not parked, so --state any a
 		limit := fs.Int("limit", 50, "the maximum `number` of rows per outbox")
 		after := fs.Int64("after", 0, "list the page after this `pos`, the position that the previous page printed")
 		payload := payloadFlag(fs)
-		asJSON := fs.Bool("json", false, "print a JSON object: messages, and next_after if there are more")
+		asJSON := fs.Bool("json", false, "print a JSON object: messages, and next_after, which is null on the last page")
 		return func(ctx context.Context, p *cli.Process) error {
 			if *limit < 1 || *limit > maxListed {
 				return cli.Usagef("limit is %d: give 1 to %d, and page with --after", *limit, maxListed)
