@@ -1,5 +1,5 @@
 // Package brokers_test holds the Go on the brokers' pages, so that the compiler checks it.
-// The functions need real brokers, and no test calls them.
+// No test calls the functions that need a real broker.
 package brokers_test
 
 import (
