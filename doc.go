@@ -74,7 +74,7 @@ package outbox
 //
 //   - outbox.go has Config and New, and errors.go the errors.
 //   - setup.go migrates the tables and checks them. Problems has the findings of Check, status and the page.
-//   - message.go defines messages and typed events, and validates them.
+//   - message.go defines messages and typed events, and validates them. followup.go makes stable ids for a handler's messages.
 //   - write.go enqueues and cancels messages, and counts revisions.
 //   - wake.go wakes relays after a commit.
 //   - look.go counts, lists and finds messages.

@@ -24,9 +24,7 @@ import (
 // optional.
 type Message struct {
 	// ID identifies the message permanently; consumers deduplicate by it. If it is zero,
-	// Enqueue generates a version 7 UUID. In the transaction of a handler of single messages, it derives
-	// that UUID from the handled message's, so that a run after a failover yields the same one.
-	// docs/consume/follow-ups.md has the limits. The time in such an id is not that of the Enqueue.
+	// Enqueue generates a random version 7 UUID. For a stable id in a handler, see [Message.FollowUpID].
 	ID uuid.UUID
 	// Topic is where the message goes. The publisher decides what it means.
 	Topic string
@@ -271,10 +269,16 @@ type Codec[T any] interface {
 // Enqueue writes one message in tx and returns its id; see [Outbox.Enqueue]. To set other fields, or to write
 // several messages at once, use [Event.Message].
 func (e Event[T]) Enqueue(ctx context.Context, o *Outbox, tx Tx, key string, value T) (uuid.UUID, error) {
+	return e.EnqueueWithID(ctx, o, tx, uuid.Nil, key, value)
+}
+
+// EnqueueWithID is like [Event.Enqueue], but sets the message's ID, for example to a [Message.FollowUpID].
+func (e Event[T]) EnqueueWithID(ctx context.Context, o *Outbox, tx Tx, id uuid.UUID, key string, value T) (uuid.UUID, error) {
 	m, err := e.Message(key, value)
 	if err != nil {
 		return uuid.Nil, fmt.Errorf("enqueue: %w", err)
 	}
+	m.ID = id
 	ids, err := o.Enqueue(ctx, tx, m)
 	if err != nil {
 		return uuid.Nil, err

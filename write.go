@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/followup"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -32,32 +31,6 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 		return nil, fmt.Errorf("enqueue: %w", &InvalidError{Field: "transaction", Reason: "is nil: pass the transaction of the business change"})
 	}
 	tx = sqltx.Unwrap(tx)
-	if run := followup.In(tx); run != nil && slices.ContainsFunc(messages, lacksID) {
-		return o.writeFollowUps(ctx, tx, run, messages)
-	}
-	return o.write(ctx, tx, messages)
-}
-
-func lacksID(m Message) bool { return m.ID == uuid.Nil }
-
-// writeFollowUps is like [Outbox.write], but takes the missing ids from a handler's run.
-func (o *Outbox) writeFollowUps(ctx context.Context, tx Tx, run *followup.Run, messages []Message) ([]uuid.UUID, error) {
-	messages = slices.Clone(messages)
-	for i, m := range messages {
-		if lacksID(m) {
-			kind := followup.Kind{Outbox: o.tables, Topic: m.Topic, Type: m.Type, Key: m.Key, HasKey: m.HasKey()}
-			messages[i].ID = run.NextID(kind, m.Payload, m.Headers)
-		}
-	}
-	ids, err := o.write(ctx, tx, messages)
-	if errors.Is(err, ErrDuplicateID) {
-		run.MarkTaken()
-	}
-	return ids, err
-}
-
-// write checks and inserts messages, and returns their ids.
-func (o *Outbox) write(ctx context.Context, tx Tx, messages []Message) ([]uuid.UUID, error) {
 	records := make([]dialect.Message, len(messages))
 	ids := make([]uuid.UUID, len(messages))
 	for i, m := range messages {

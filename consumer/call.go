@@ -11,8 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/followup"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -119,24 +117,8 @@ func (t *transaction) callOne(ctx context.Context, i int, messages []relay.Messa
 			err = &panicError{value: v, place: panicPlace()}
 		}
 	}()
-	if !t.handler.batches { // only a batch handler itself knows which message causes a follow-up
-		end := t.followUps.Start(t.own, t.consumer.cause(i, &messages[0]))
-		defer end()
-	}
 	t.ran = true
 	return t.handler.run[i](context.WithValue(ctx, messagesKey{}, messages), t.tx, messages)
-}
-
-// cause returns the cause of the follow-ups that the handler with index i enqueues for m.
-func (c *Consumer) cause(i int, m *relay.Message) followup.Cause {
-	cause := followup.Cause{
-		Inbox: c.outbox.Tables(), Consumer: c.cfg.Name, Group: c.cfg.Receive.Name, Source: c.sourceName, Grouped: c.grouped,
-		Handler: i, ID: m.ID,
-	}
-	if m.Headers[outbox.HeaderEdited] != "" {
-		cause.Edit = string(m.Payload)
-	}
-	return cause
 }
 
 type panicError struct {

@@ -51,7 +51,7 @@ package consumer
 // Where to change what:
 //
 //   - handle.go registers handlers, and settings.go has their limits. unknown.go has the types without one.
-//   - share.go says whose transactions may be shared, and internal/followup/ derives the ids of follow-up events.
+//   - share.go says whose transactions may be shared.
 //   - apply.go takes a relay's messages. transaction.go records them, and call.go calls the handler.
 //   - internal/once/ retries that transaction, and resolves a commit without an answer.
 //   - internal/trail/ has what a handler checks after a failover.
@@ -77,7 +77,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/trail"
@@ -138,8 +137,6 @@ type Consumer struct {
 	records    trail.Inbox
 	lease      time.Duration
 	flagUse    flagUse
-	sourceName string
-	grouped    bool // it reads a group or a queue, which no other consumer shares
 	receiver   *receive.Receiver
 	relay      atomic.Pointer[relay.Relay] // that of the latest Run
 	handlers   map[string]*handler
@@ -212,11 +209,6 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	log := cmp.Or(cfg.Logger, slog.Default()).With("consumer", cfg.Name)
 	c := &Consumer{cfg: cfg.withDefaults(o, log), outbox: o, engine: e, handlers: map[string]*handler{}, ignored: map[string]bool{}, notes: notes{log: log}}
 	c.identity = &handling.Consumer{Name: cfg.Name, Receives: cfg.Source != nil, Flush: c.receipts.flush}
-	if cfg.Source != nil {
-		c.sourceName = fmt.Sprint(cfg.Source) // in a test, it may be a placeholder whose String panics
-		_, pushed := receive.As[passthrough.Pushed](cfg.Source)
-		c.grouped = !pushed
-	}
 	var err error
 	c.inbox, err = inbox.New(o.Dialect(), inbox.Config{Schema: o.Tables().Schema, Prefix: o.Tables().Prefix, TxOptions: cfg.TxOptions})
 	if err != nil {

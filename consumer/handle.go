@@ -37,6 +37,7 @@ type handlerFunc func(ctx context.Context, tx any, messages []relay.Message) err
 // What f writes in tx, the record of the message and whatever f enqueues in tx commit together. Anything else,
 // such as an HTTP call, may happen again. f must return the error of any failed statement, must
 // not commit or roll back, and must return when ctx ends. Handlers of different keys run concurrently.
+// After a failover, what f enqueues may be published again with a new id; see [outbox.Message.FollowUpID].
 //
 // A type's handlers run in the order in which they were added, in one transaction. Each decodes its own value. If one
 // fails, all roll back. Handle panics if it would mix batches with single messages, different [Begin] functions,
@@ -65,8 +66,6 @@ func HandleWith[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], 
 // If f fails, the batch is halved and each half is tried, until the bad message is alone. Only then does it spend an
 // attempt. After a timeout or a deadlock, f may get single messages for a while.
 // So it may see a message several times, and the batch may have just one.
-//
-// Messages that f enqueues get random ids. Derive each ID from that of its cause, or a failover can duplicate them.
 func HandleBatch[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Context, tx *sql.Tx, values []T) error) {
 	HandleBatchWith(c, c.begin, event, f)
 }

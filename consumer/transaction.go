@@ -12,7 +12,6 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/internal/followup"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/pool"
@@ -31,12 +30,9 @@ type transaction struct {
 	batch    bool              // the relay's call has several messages, so an error must not count against them all
 	step     *trail.Step
 
-	followUps followup.Attempt
-
 	began  time.Time
 	cancel context.CancelCauseFunc // rolls a batch back
 	tx     any                     // what the handler gets
-	own    dialect.Tx              // the same transaction, for the outbox
 	end    driver.Tx               // what ends tx
 	ids    []string                // the messages' ids, sorted and distinct
 	flags  []string                // their flags, if the engine needs any
@@ -56,7 +52,7 @@ func (t *transaction) run(ctx context.Context) error {
 		defer t.cancel(nil)
 	}
 	job := once.Job{
-		Engine: c.engine, DB: c.outbox.DB(), Tries: once.Tries, GivesUp: t.givesUp, FollowUps: &t.followUps,
+		Engine: c.engine, DB: c.outbox.DB(), Tries: once.Tries, GivesUp: t.givesUp,
 		Begin: t.begin, Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept, Glance: t.glance, Intact: t.intact,
 	}
 	handled, err := job.Do(ctx)
@@ -93,9 +89,8 @@ func (t *transaction) begin(ctx context.Context) (dialect.Tx, error) {
 		return nil, err
 	}
 	t.tx = tx
-	t.own = sqltx.Unwrap(own)
 	t.end = sqltx.End(own)
-	return sqltx.Join(t.own, &watchedTx{Tx: own, of: t}), nil
+	return sqltx.Join(sqltx.Unwrap(own), &watchedTx{Tx: own, of: t}), nil
 }
 
 // record records the messages, and reports whether the transaction has anything to commit.

@@ -16,7 +16,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/followup"
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqltx"
@@ -120,10 +119,7 @@ func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
 // in f's transaction, so the effect and the record commit together. handled reports
 // whether f ran and committed; false with a nil error means a duplicate. Each consumer
 // has its own set of ids. If f enqueues messages, the commit wakes their outbox's relays.
-//
-// If messageID is a UUID, the messages that f enqueues in tx get ids that are derived from it and from their content.
-// So a run after a failover yields the same ids for the same messages. If one of them is still ready or scheduled, Handle starts
-// over with random ids. Any other messageID may mean another message in another database, and so yields random ids.
+// After a failover, they may be published again with new ids; see [outbox.Message.FollowUpID].
 //
 // If two calls get the same message at once, the second waits for the first. It returns
 // false if the first commits, and otherwise handles the message.
@@ -162,17 +158,7 @@ func (in *Inbox) Handle(ctx context.Context, db *sql.DB, consumer, messageID str
 		},
 		Glance: func(ctx context.Context) bool { return in.engine.Glance(ctx, db, consumer, messageID) },
 	}
-	id, err := uuid.Parse(messageID)
-	if err != nil || f == nil {
-		return in.handle(ctx, db, job, f)
-	}
-	cause := followup.Cause{Inbox: dialect.Tables{Schema: in.cfg.Schema, Prefix: in.cfg.Prefix}, Consumer: consumer, ID: id}
-	job.FollowUps = new(followup.Attempt)
-	return in.handle(ctx, db, job, func(ctx context.Context, tx *sql.Tx) error {
-		end := job.FollowUps.Start(tx, cause)
-		defer end()
-		return f(ctx, tx)
-	})
+	return in.handle(ctx, db, job, f)
 }
 
 // handle is Handle with the mark that job sets.

@@ -73,7 +73,7 @@ func verifyHandler(t *testing.T, box *outbox.Outbox, add func(*consumer.Consumer
 	add(c)
 	request, err := Requested.Message("2", Order{ID: 2})
 	check(t, err)
-	request.ID = [16]byte{0: 1, 6: 0x70} // version 7
+	request.ID = [16]byte{1}
 	for try, rename := range []string{"outbox RENAME TO away", "away RENAME TO outbox", ""} {
 		if rename != "" {
 			_, err := box.DB().Exec("ALTER TABLE " + rename)
@@ -89,9 +89,6 @@ func verifyHandler(t *testing.T, box *outbox.Outbox, add func(*consumer.Consumer
 	followUps := outboxtest.Published(t, box)
 	if len(followUps) != 1 {
 		t.Fatalf("got %d follow-up events, want 1", len(followUps))
-	}
-	if id := followUps[0].ID; id.Time() != request.ID.Time() {
-		t.Errorf("the follow-up's id %v is not derived from %v", id, request.ID)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/outbox-suite/outbox"
@@ -30,6 +29,7 @@ var (
 	UsageMeasured  = outbox.Event[Usage]{Topic: "orders", Type: "usage.measured"}
 	InvoiceCreated = outbox.Event[Order]{Topic: "invoices", Type: "invoice.created"}
 	InvoiceSettled = outbox.Event[Order]{Topic: "invoices", Type: "invoice.settled"}
+	FeeCharged     = outbox.Event[Order]{Topic: "invoices", Type: "fee.charged"}
 	UsageBilled    = outbox.Event[Usage]{Topic: "invoices", Type: "usage.billed"}
 )
 
@@ -42,6 +42,15 @@ func handleOrders(billing *consumer.Consumer, box *outbox.Outbox) {
 			return err
 		}
 		_, err := InvoiceCreated.Enqueue(ctx, box, tx, consumer.Message(ctx).Key, o)
+		return err
+	})
+}
+
+func announceOverdue(billing *consumer.Consumer, box *outbox.Outbox) {
+	consumer.Handle(billing, OrderOverdue, func(ctx context.Context, tx *sql.Tx, o Order) error {
+		cause := consumer.Message(ctx)
+		id := cause.FollowUpID("billing", "late-fee")
+		_, err := FeeCharged.EnqueueWithID(ctx, box, tx, id, cause.Key, o)
 		return err
 	})
 }
@@ -108,7 +117,7 @@ func announceUsage(billing *consumer.Consumer, box *outbox.Outbox) {
 			if err != nil {
 				return err
 			}
-			m.ID = uuid.NewSHA1(cause.ID, []byte("billing/usage.billed"))
+			m.ID = cause.FollowUpID("billing", "usage")
 			followUps = append(followUps, m)
 		}
 		_, err := box.Enqueue(ctx, postgres.Tx(tx), followUps...)

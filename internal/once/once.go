@@ -13,7 +13,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/followup"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -26,7 +25,7 @@ type Job struct {
 	DB     *sql.DB
 	// Tries is the most runs.
 	Tries int
-	// GivesUp, if set, reports whether to leave a conflict or a taken id to the caller, although tries remain.
+	// GivesUp, if set, reports whether to leave a conflict to the caller, although tries remain.
 	GivesUp func() bool
 	// Begin begins the transaction. The job ends it.
 	Begin func(context.Context) (dialect.Tx, error)
@@ -42,8 +41,6 @@ type Job struct {
 	Glance func(context.Context) bool
 	// Intact, if set, reports whether the effect is known to have kept the mark.
 	Intact func() bool
-	// FollowUps, if set, derives the ids of the messages that Effect enqueues. If one is taken, the job starts over with random ids.
-	FollowUps *followup.Attempt
 
 	txID int64 // of the last transaction that set the mark, if the store is an optional.Tracker
 }
@@ -56,17 +53,6 @@ type refusal struct{ error }
 // Do runs the job, and reports whether its effect has committed. It returns the effect's error unchanged,
 // and the database's as an [*outbox.Error].
 func (j *Job) Do(ctx context.Context) (handled bool, err error) {
-	handled, err = j.retry(ctx)
-	if err != nil && j.FollowUps != nil && j.FollowUps.Taken() && !j.givesUp() {
-		return j.retry(ctx)
-	}
-	return handled, err
-}
-
-func (j *Job) givesUp() bool { return j.GivesUp != nil && j.GivesUp() }
-
-// retry runs the transaction up to j.Tries times.
-func (j *Job) retry(ctx context.Context) (handled bool, err error) {
 	unknown := false // a commit of ours may have taken effect
 	for try := 1; ; try++ {
 		stage, fresh, err := j.attempt(ctx)
@@ -96,6 +82,8 @@ func (j *Job) retry(ctx context.Context) (handled bool, err error) {
 		}
 	}
 }
+
+func (j *Job) givesUp() bool { return j.GivesUp != nil && j.GivesUp() }
 
 // stage is how far an attempt got.
 type stage int

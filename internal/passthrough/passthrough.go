@@ -43,14 +43,6 @@ type Applies struct{}
 
 func (Applies) readsContext() {}
 
-// A Pushed source takes what senders bring. It has no group that keeps two consumers from getting one message.
-type Pushed interface{ isPushed() }
-
-// IsPushed makes the type that embeds it [Pushed].
-type IsPushed struct{}
-
-func (IsPushed) isPushed() {}
-
 type insistKey struct{}
 
 // WithInsist returns a context with which a receiver's Store works like its Insist.

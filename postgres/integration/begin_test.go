@@ -3,16 +3,13 @@ package integration_test
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"testing"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
-	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/postgres"
 )
 
@@ -28,29 +25,6 @@ func TestOnlyBeginItselfIsShared(t *testing.T) {
 		consumer.HandleWith(c, own, outbox.Event[int]{Type: "own"}, nothing)
 		f.Is("sharing with Begin", c.Classify("", "plain").Rules.Shares, true)
 		f.Is("sharing with its caller", c.Classify("", "own").Rules.Shares, false)
-	})
-}
-
-func TestNativeFollowUpKeepsItsIDInASavepoint(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		c := f.Consumer(f.Box(f.DB), consumer.Config{})
-		followed := outbox.Event[int]{Topic: "t", Type: "followed"}
-		c.Ignore(followed.Type)
-		var ids []uuid.UUID
-		consumer.HandleWith(c, postgres.Begin, storetest.Counted, func(ctx context.Context, tx pgx.Tx, n int) error {
-			follow := func(tx pgx.Tx) error {
-				id, err := followed.Enqueue(ctx, c.Outbox(), postgres.Tx(tx), "k", n)
-				ids = append(ids, id)
-				return err
-			}
-			if len(ids) == 0 {
-				return errors.Join(follow(tx), errors.New("not yet"))
-			}
-			return pgx.BeginFunc(ctx, tx, follow)
-		})
-		f.Receive(c, "k", 1)
-		f.OK(outboxtest.Deliver(t.Context(), c))
-		f.Is("the second id", ids[1], ids[0])
 	})
 }
 

@@ -14,7 +14,6 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/configerr"
-	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -58,20 +57,13 @@ type SourceConfig struct {
 // The signature covers only the body, webhook-id and webhook-timestamp. The id of a plain message is its webhook-id.
 // Headers that are named like credentials or signatures are not stored, and neither are those that route a request.
 type Source struct {
-	pushed
-
 	cfg     SourceConfig
 	keys    []key
 	session atomic.Pointer[session] // nil outside Receive
 	logged  sync.Map                // when each status was last logged
 }
 
-type pushed = passthrough.IsPushed
-
-var (
-	_ receive.Source     = (*Source)(nil)
-	_ passthrough.Pushed = Source{}.pushed
-)
+var _ receive.Source = (*Source)(nil)
 
 // session is one call of Receive.
 type session struct {

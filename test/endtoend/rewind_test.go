@@ -37,7 +37,7 @@ import (
 )
 
 // TestRewind turns the database back twice under two busy consumers of Apache Kafka. A short way back keeps their
-// leases, and a long one does not.
+// leases, and a long one does not. The next service must also apply each of their follow-ups once.
 func TestRewind(t *testing.T) {
 	long.Nightly(t, "promotes standbys and restores backups under load")
 	broker := kafkatest.Start(t).Address
@@ -112,9 +112,10 @@ type rewind struct {
 	t      *testing.T
 	engine engine
 	topic  string
-	db     *sql.DB        // leads straight to the current database
-	front  *proxy.Proxy   // the consumers' way to it
-	box    *outbox.Outbox // a consumer's
+	db     *sql.DB            // leads straight to the current database
+	front  *proxy.Proxy       // the consumers' way to it
+	box    *outbox.Outbox     // a consumer's
+	ledger *consumer.Consumer // the next service, which has its own database
 
 	reached  atomic.Int64 // about how far the handlers are in account 0
 	stopLoad func()
@@ -132,6 +133,7 @@ func startRewind(t *testing.T, broker string, e engine, dsn string) *rewind {
 	r.must(err)
 	defer admin.Close()
 	r.must(kafkatest.CreateTopic(t.Context(), admin, r.topic, 4, nil))
+	r.startLedger()
 	for instance := range 2 {
 		r.consume(instance, broker, dsns.WithHost(dsn, r.front.Addr()))
 	}
@@ -210,33 +212,41 @@ func (r *rewind) produce(ctx context.Context, publisher relay.Publisher) error {
 func (r *rewind) consume(instance int, broker, dsn string) {
 	source, err := kafka.NewSource(broker, kafka.SourceConfig{Topics: []string{r.topic}})
 	r.must(err)
-	c, err := consumer.Open(r.t.Context(), r.open(dsn), r.engine.dialect(), consumer.Config{
+	db := r.open(dsn)
+	announce := r.startAnnouncer(db)
+	c, err := consumer.Open(r.t.Context(), db, r.engine.dialect(), consumer.Config{
 		Name: "bank_" + r.topic, Source: source, Concurrency: 8,
 		Handlers: consumer.Settings{RetryMax: 100 * time.Millisecond, MaxAttempts: math.MaxInt32, ShareTx: instance == 1},
 		Logger:   slog.New(slog.NewTextHandler(r.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})).With("instance", instance),
 	})
 	r.must(err)
+	handle := func(ctx context.Context, tx *sql.Tx, entries []entry) error {
+		if err := book(ctx, tx, entries); err != nil {
+			return err
+		}
+		if slices.ContainsFunc(consumer.Messages(ctx), failsAtFirst) {
+			return errHandler
+		}
+		return announce(ctx, tx, entries)
+	}
 	consumer.Handle(c, outbox.Event[entry]{Type: "single"}, func(ctx context.Context, tx *sql.Tx, e entry) error {
 		if e.Account == 0 {
 			r.reached.Store(int64(e.Nth))
 		}
-		return book(ctx, tx, []entry{e})
+		return handle(ctx, tx, []entry{e})
 	})
-	consumer.HandleBatch(c, outbox.Event[entry]{Type: "batched"}, book)
+	consumer.HandleBatch(c, outbox.Event[entry]{Type: "batched"}, handle)
 	c.Ignore("ignored")
 	r.box = c.Outbox()
 	r.background(c.Run)
 }
 
-// book is the handler. It accepts entries in any order and any number of times, so that the table shows each mistake.
+// book accepts entries in any order and any number of times, so that the table shows each mistake.
 func book(ctx context.Context, tx *sql.Tx, entries []entry) error {
 	for _, e := range entries {
 		if _, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO entries (account, nth) VALUES (%d, %d)", e.Account, e.Nth)); err != nil {
 			return err
 		}
-	}
-	if slices.ContainsFunc(consumer.Messages(ctx), failsAtFirst) {
-		return errHandler
 	}
 	return nil
 }
@@ -253,6 +263,7 @@ func (r *rewind) awaitEffects(db *sql.DB, n int) {
 
 // turnBack keeps the consumers away from the database while replace runs.
 func (r *rewind) turnBack(replace func()) {
+	r.awaitEffects(r.ledger.Outbox().DB(), r.effects(r.db)) // so that lost effects have published their follow-ups
 	r.front.Refuse(true)
 	r.front.Cut()
 	before := r.effects(r.db)
@@ -270,33 +281,44 @@ func (r *rewind) turnBack(replace func()) {
 func (r *rewind) finish() {
 	r.awaitEffects(r.db, r.effects(r.db)+300)
 	r.stopLoad()
+	r.checkEntries(r.box, r.db)
+	r.checkEntries(r.ledger.Outbox(), r.ledger.Outbox().DB())
+	repeats := r.ledger.Receiver().State().Duplicates
+	if repeats == 0 {
+		r.t.Error("no follow-up was published twice")
+	}
+	r.t.Logf("%d effects, %d repeated follow-ups", r.effects(r.db), repeats)
+}
+
+// checkEntries checks the service that handles the messages of box.
+func (r *rewind) checkEntries(box *outbox.Outbox, db *sql.DB) {
+	r.t.Helper()
 	await.NoError(r.t, "the last entry of each account, and an empty outbox", func(ctx context.Context) error {
-		s, err := r.box.Stats(ctx)
+		s, err := box.Stats(ctx)
 		if err == nil && s.Ready+s.Retry+s.Held+s.Dead > 0 {
 			return fmt.Errorf("the outbox has %+v", s)
 		}
-		for account, booked := range r.booked() {
+		for account, booked := range r.booked(db) {
 			if !slices.Contains(booked, slices.Max(r.sent[account])) {
 				return fmt.Errorf("account %d has only %v", account, booked)
 			}
 		}
 		return err
 	})
-	for account, booked := range r.booked() {
+	for account, booked := range r.booked(db) {
 		if !slices.Equal(booked, r.sent[account]) {
 			r.t.Fatalf("account %d has the entries\n%v, want\n%v", account, booked, r.sent[account])
 		}
 	}
-	report, err := statusreport.ReadConsumer(r.t.Context(), r.box)
+	report, err := statusreport.ReadConsumer(r.t.Context(), box)
 	r.must(err)
 	if len(report.Losses) > 0 {
 		r.t.Errorf("the consumer reports losses: %+v", report.Losses)
 	}
-	r.t.Logf("%d effects", r.effects(r.db))
 }
 
-func (r *rewind) booked() (all [accounts][]int) {
-	rows, err := r.db.QueryContext(r.t.Context(), "SELECT account, nth FROM entries ORDER BY pos")
+func (r *rewind) booked(db *sql.DB) (all [accounts][]int) {
+	rows, err := db.QueryContext(r.t.Context(), "SELECT account, nth FROM entries ORDER BY pos")
 	r.must(err)
 	defer rows.Close()
 	for rows.Next() {
