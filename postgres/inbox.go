@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"strconv"
+	"database/sql/driver"
+	"errors"
 	"strings"
 	"time"
 
@@ -67,13 +68,28 @@ func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, i
 	return sqlstore.Among(ids, fresh), err
 }
 
-// Survives implements [optional.Tracker]. Its statement has no arguments, so pgx uses the simple protocol. A prepared
-// statement would overwrite the reader of any open rows, and the commit would fail.
+// Survives implements [optional.Tracker].
 func (s *store) Survives(ctx context.Context, tx dialect.Tx, id int64) (bool, error) {
-	statement := strings.ReplaceAll(s.sql.survives, "$1", strconv.FormatInt(id, 10))
-	n, err := exec(ctx, tx, statement)
+	n, err := exec(ctx, tx, s.sql.survives, unlessBusy(id))
 	return n == 1, err
 }
+
+// unlessBusy is the only argument of a statement that pgx must not start while rows are open. pgx
+// would overwrite their reader before it notices them, and the commit would then fail.
+type unlessBusy int64
+
+var _ pgx.QueryRewriter = unlessBusy(0)
+
+// RewriteQuery implements [pgx.QueryRewriter]. It leaves the statement as it is.
+func (n unlessBusy) RewriteQuery(_ context.Context, conn *pgx.Conn, statement string, _ []any) (string, []any, error) {
+	if conn.PgConn().IsBusy() {
+		return "", nil, errors.New("rows are open")
+	}
+	return statement, []any{int64(n)}, nil
+}
+
+// Value implements [driver.Valuer], for other drivers.
+func (n unlessBusy) Value() (driver.Value, error) { return int64(n), nil }
 
 // Committed implements [optional.Tracker].
 func (s *store) Committed(ctx context.Context, db dialect.DB, id int64) (bool, error) {

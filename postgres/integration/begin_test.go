@@ -41,3 +41,46 @@ func TestSecondHandlerNamesOpenRows(t *testing.T) {
 		f.Says(f.DeadReasons(c), "left rows open")
 	})
 }
+
+// A preparedTx keeps its statements on the connection, as GORM does with PrepareStmt.
+type preparedTx struct {
+	*sql.Tx
+	conn       *sql.Conn
+	statements map[string]*sql.Stmt
+}
+
+func (t preparedTx) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	if t.statements[query] == nil {
+		statement, err := t.conn.PrepareContext(ctx, query)
+		if err != nil {
+			return nil, err
+		}
+		t.statements[query] = statement
+	}
+	return t.statements[query].ExecContext(ctx, args...)
+}
+
+func TestOpenRowsBeforeAPreparedStatement(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		conn, err := f.DB.Conn(t.Context())
+		f.OK(err)
+		defer conn.Close()
+		statements := make(map[string]*sql.Stmt)
+		begin := func(ctx context.Context, _ *sql.DB, opts *sql.TxOptions) (*sql.Tx, outbox.Tx, error) {
+			tx, err := conn.BeginTx(ctx, opts)
+			return tx, preparedTx{tx, conn, statements}, err
+		}
+		c := f.Consumer(f.Box(f.DB), consumer.Config{Handlers: consumer.Settings{MaxAttempts: 1}})
+		calls := 0
+		consumer.HandleWith(c, begin, storetest.Counted, func(ctx context.Context, tx *sql.Tx, n int) error {
+			calls++
+			if n == 1 { // the consumer's statements get prepared
+				return nil
+			}
+			return tx.QueryRowContext(ctx, `SELECT generate_series(1, 1000)`).Err()
+		})
+		f.Receive(c, "k", 1, 2)
+		f.OK(c.Run(t.Context()))
+		f.Is("calls and dead messages", []any{calls, f.DeadReasons(c)}, "[2 []]")
+	})
+}

@@ -155,6 +155,7 @@ var tests = []test{
 	{"EarlyCommit", testEarlyCommit},
 	{"HiddenCommit", testHiddenCommit},
 	{"HiddenRollback", (*Fixture).CheckHiddenRollback},
+	{"FixedStatements", testFixedStatements},
 	{"OpenRows", (*Fixture).CheckOpenRows},
 	{"HandlerOutlastsLease", testHandlerOutlastsLease},
 	{"Witness", testWitness},
