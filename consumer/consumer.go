@@ -29,7 +29,7 @@
 //
 // A handler's context ends after 10 seconds, and that counts as an attempt. [Settings] changes both limits. An error marked
 // by [Unavailable] or [RetryLater] costs no attempt. Nor does a database that fails before the handler starts. Each type
-// has its own limit of handlers, so a slow or failing one delays no other until its backlog reaches Receive.MaxBacklog.
+// has its own limit of handlers, so a failing one delays no other. Nor does a slow one, until its backlog reaches Receive.MaxBacklog.
 //
 // A message whose type has no handler waits an hour for a deploy, and is then dead; see Config.UnknownWait.
 //

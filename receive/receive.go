@@ -90,8 +90,9 @@ type Config struct {
 	// has lost the consumer's position. Default: the oldest message.
 	Start time.Time
 	// MaxBacklog is the number of waiting messages at which the receiver stops taking more, of any type. Each instance
-	// may exceed it by a tenth and a batch. Messages that wait for a slow or unavailable handler count. Failed, dead and
-	// paused ones do not, nor do those that they hold, so that one blocked key never stops the others. Default: 100,000.
+	// may exceed it by a tenth and a batch. Only messages that wait for their turn count. Those that are failed, dead or paused, or
+	// wait for an outage or a deploy, do not. Nor do the messages that they hold. So a blocked key or type
+	// never stops the others, but the database needs room for its messages. Default: 100,000.
 	MaxBacklog int
 	// MaxPayload is the largest payload in bytes. A larger message is kept as dead, in parts of this
 	// size, and holds its key. The outbox's own limits do not apply. Keep it below the largest statement that the
@@ -181,6 +182,8 @@ type Receiver struct {
 	room          int         // how many messages may be stored before the backlog is counted again
 	countAt       time.Time   // the earliest time for that count, after one has failed
 	uncountedAt   time.Time   // when such a failure was last logged
+	loggedFull    bool        // the last line about the limit says that the backlog has reached it
+	fullAt        time.Time   // when such a line was last logged
 	warning       string      // the source's lasting fault; see [Sink.Warn]
 	progress      progress    // decides when a failure of the source ends
 	loggedAt      time.Time   // when a failure was last logged

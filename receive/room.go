@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/backlog"
+	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // This file keeps the backlog within its limit.
@@ -40,10 +41,27 @@ func (r *Receiver) reserve(ctx context.Context, n int) error {
 	}
 	r.room = room - n
 	r.state.Full = room <= 0
+	r.logLimit(ctx)
 	if r.state.Full {
 		return errFull
 	}
 	return nil
+}
+
+// logLimit logs that the backlog has reached its limit, or has left it. Behind a slow handler it does both all the
+// time, so there is at most one such pair of lines a minute. The caller holds the lock.
+func (r *Receiver) logLimit(ctx context.Context) {
+	switch {
+	case r.state.Full == r.loggedFull:
+	case !r.state.Full:
+		r.loggedFull = false
+		r.log.InfoContext(ctx, "backlog is below its limit again", "limit", r.cfg.MaxBacklog)
+	case time.Since(r.fullAt) >= logEvery:
+		r.loggedFull = true
+		r.fullAt = time.Now()
+		remedy := shell.Address("`outbox status` names its main type; speed up that handler, or raise MaxBacklog (--max-backlog)", shell.Selector(r.outbox.Tables()))
+		r.log.WarnContext(ctx, "backlog is at its limit, so all types wait", "limit", r.cfg.MaxBacklog, "remedy", remedy)
+	}
 }
 
 // countRoom returns how many messages may be stored before the next count.
@@ -61,7 +79,7 @@ func (r *Receiver) countRoom(ctx context.Context, wasFull bool) (int, error) {
 	most := r.cfg.MaxBacklog/10 + 1
 	room := limit - stats.Ready
 	if room > 0 && room-stats.Retry-stats.Held < int64(most) { // otherwise the parked messages cannot matter
-		parked, err := backlog.Parked(ctx, r.engine, r.outbox.DB(), stats, int(limit))
+		parked, err := backlog.Parked(ctx, r.engine, r.outbox.DB(), stats, limit)
 		if err != nil {
 			return 0, r.wrap("count the backlog", err)
 		}

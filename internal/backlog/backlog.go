@@ -1,8 +1,8 @@
-// Package backlog measures a consumer's backlog: the messages that wait only for their handler.
+// Package backlog measures a consumer's backlog: the messages that wait only for their turn at a handler.
 //
-// Those are the ready messages, and those that were parked at no cost in attempts and are due, with the messages that they hold.
-// A message that has spent an attempt, is dead or is paused does not count, nor does what it holds. A key that
-// waits for an outage or a deploy counts as at most a tenth of the limit. So one blocked key never stops the others.
+// Those are the ready messages, and those that were set aside so that other types could pass, with the messages that they hold.
+// A message that has failed, is paused, or waits for an outage or a deploy does not count. Nor do the messages
+// that it holds. So a blocked key or type never stops the others.
 package backlog
 
 import (
@@ -10,15 +10,40 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
 )
 
-// Parked counts the parked part of a backlog with the given counts and limit. For an engine that is not built in, it counts all retries.
-func Parked(ctx context.Context, e *engine.Engine, db dialect.DB, s dialect.Stats, limit int) (int64, error) {
-	if s.Retry == 0 || !e.Has.Builtin {
-		return s.Retry, nil
+// Parked counts the parked part of a backlog with the given counts. It may stop at limit.
+func Parked(ctx context.Context, e *engine.Engine, db dialect.DB, s dialect.Stats, limit int64) (int64, error) {
+	switch {
+	case s.Retry == 0:
+		return 0, nil
+	case e.Has.Builtin:
+		return sqlrepair.New(e.SQL(), db).CountBacklog(ctx)
+	default:
+		return countListed(ctx, e.Store, db, limit)
 	}
-	return sqlrepair.New(e.SQL(), db).CountDue(ctx, limit/10)
+}
+
+// countListed is [Parked] for an engine that is not built in. It leaves out held messages.
+func countListed(ctx context.Context, store dialect.Store, db dialect.DB, limit int64) (int64, error) {
+	retries := dialect.Filter{All: true, States: []string{dialect.Retry}}
+	var n, after int64
+	for n < limit {
+		page, err := store.Parked(ctx, db, retries, after, dialect.MaxList)
+		if err != nil || len(page) == 0 {
+			return n, err
+		}
+		for i := range page {
+			p := &page[i]
+			if p.Attempts == 0 && p.DueIn.V <= 0 && frozen.AwaitsTurn(p.Reason) {
+				n++
+			}
+			after = p.Pos
+		}
+	}
+	return n, nil
 }
 
 // sampled is about how many messages MainType reads.
@@ -42,7 +67,7 @@ func MainType(ctx context.Context, e *engine.Engine, db dialect.DB) (string, err
 	return most, err
 }
 
-// sample returns the first retries, if most of the backlog is parked, and otherwise the first ready rows.
+// sample returns the backlog's first retries, if most of it is parked, and otherwise the first ready rows.
 func sample(ctx context.Context, e *engine.Engine, db dialect.DB) ([]sqlrepair.Row, error) {
 	const limit = 100 * sampled
 	s, err := e.Store.Stats(ctx, db, limit)
@@ -55,7 +80,7 @@ func sample(ctx context.Context, e *engine.Engine, db dialect.DB) ([]sqlrepair.R
 	}
 	tables := sqlrepair.New(e.SQL(), db)
 	if parked > s.Ready {
-		return tables.Parked(ctx, dialect.Filter{States: []string{dialect.Retry}}, 0, sampled)
+		return tables.Backlog(ctx, sampled)
 	}
 	var all []sqlrepair.Row
 	for lane := range s.LanesTotal {

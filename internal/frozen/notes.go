@@ -76,3 +76,7 @@ func (k ReasonKind) IsFailure() bool {
 		return true
 	}
 }
+
+// AwaitsTurn reports whether a retry with this reason waits only for a handler that works. It was either set aside,
+// or held behind an earlier message of its key.
+func AwaitsTurn(reason string) bool { return reason == "" || reason == BacklogText }

@@ -118,6 +118,11 @@ SELECT key_hash, MAX(seq), 0 FROM [shop].[outbox_done] AS d WHERE 1 = 1
       AND headers <> 0x657261736564 AND done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at < CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND key_hash IS NOT NULL AND key_hash IN (@p3, @p4) AND seq IS NOT NULL GROUP BY key_hash
 
 -- repair --
-WITH due AS (SELECT p.key_hash, p.available_at, p.reason FROM [shop].[outbox_parked] AS p WHERE p.lane IN (SELECT lane FROM [shop].[outbox_lane])
+WITH due AS (SELECT p.key_hash, p.available_at FROM [shop].[outbox_parked] AS p WHERE p.lane IN (SELECT lane FROM [shop].[outbox_lane])
       AND p.state IN ('retry', 'held')
-      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND (p.available_at IS NULL OR p.attempts = 0 AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6)))) SELECT COALESCE(SUM(CASE WHEN k.failures > 0 AND k.n > 9 THEN 9 ELSE k.n END), 0) FROM (SELECT COUNT(*) AS n, COUNT(CASE WHEN key_hash IS NOT NULL AND reason <> @p1 THEN available_at END) AS failures FROM due GROUP BY key_hash HAVING COUNT(available_at) > 0) k
+      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND (p.available_at IS NULL OR p.attempts = 0 AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6)) AND (p.reason IS NULL OR p.reason = @p1))) SELECT COALESCE(SUM(k.n), 0) FROM (SELECT COUNT(*) AS n FROM due GROUP BY key_hash HAVING COUNT(available_at) > 0) k
+
+-- repair --
+SELECT TOP (9) p.id, p.lane, p.replay, p.seq, p.revision, p.topic, p.type, p.[key], p.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.created_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.parked_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CAST(SYSUTCDATETIME() AS datetime2(6))), p.pos, p.reason, p.state, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.available_at), CASE WHEN headers <> 0x657261736564 THEN 0 ELSE 1 END FROM [shop].[outbox_parked] AS p WHERE 1 = 1
+      AND p.state IN ('retry')
+      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND p.attempts = 0 AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6)) AND (p.reason IS NULL OR p.reason = @p1) ORDER BY p.pos

@@ -13,7 +13,9 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backlog"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -29,20 +31,27 @@ func testBacklogCount(f *Fixture) {
 		{Ref: f.Ref("a1"), Delay: -time.Second, Blocking: true, Reason: frozen.BacklogText},
 		{Ref: f.Ref("b1"), Delay: time.Hour, Blocking: true},
 		{Ref: f.Ref("w"), Delay: -time.Second, Reason: "away"},
-		{Ref: f.Ref("x"), Delay: -time.Second},
+		{Ref: f.Ref("x"), Delay: -time.Second, Reason: frozen.BacklogText},
 		{Ref: f.Ref("y"), Delay: time.Hour},
 	}})
 	f.park(lease, "a2:held a3:held b2:held c1:retry* c2:held d1:dead* d2:held e2:held z:retry")
-	count := func(limit int) int64 {
-		n, err := backlog.Parked(f.Context(), f.Resolved(), f.DB, dialect.Stats{Retry: 1}, limit)
-		f.OK(err)
-		return n
+	outside := engine.New(f.Engine.Dialect, struct{ dialect.Store }{f.Store}) // it counts no held messages
+	counts := func() (all []int64) {
+		for _, e := range []*engine.Engine{f.Resolved(), outside} {
+			n, err := backlog.Parked(f.Context(), e, f.DB, dialect.Stats{Retry: 1}, 100)
+			f.OK(err)
+			all = append(all, n)
+		}
+		return all
 	}
-	f.Is("a1 to a3, w and x", count(10), 5)
+	f.Is("a1 to a3, and x", counts(), "[4 2]")
 	f.settleOnly(lease, dialect.Settlement{PublishedParked: f.ParkedRefs("a1")})
-	f.Is("the count once a2 is first", count(10), 4)
+	f.Is("the counts once a2 is first", counts(), "[3 2]")
 	f.settleOnly(lease, dialect.Settlement{FailedParked: []dialect.Failure{{Ref: f.ParkedRefs("a2")[0], Delay: -time.Second, Blocking: true, Reason: "away"}}})
-	f.Is("the counts while a2 meets an outage", []int64{count(10), count(100)}, "[3 4]")
+	f.Is("the counts while a2 meets an outage", counts(), "[1 1]")
+	sample, err := sqlrepair.New(f.Resolved().SQL(), f.DB).Backlog(f.Context(), 10)
+	f.OK(err)
+	f.Is("the rows that decide the main type", len(sample), 1)
 }
 
 // testBacklogOfOneType checks that another type passes a backlog, that the limit then still holds, and that status names the cause.

@@ -53,7 +53,9 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(err)
 	_, err = tables.TallyDone(ctx, dialect.Filter{Outcome: dialect.Published}, []int64{1, 2}, 0, all.Until)
 	f.OK(err)
-	_, err = tables.CountDue(ctx, 9)
+	_, err = tables.CountBacklog(ctx)
+	f.OK(err)
+	_, err = tables.Backlog(ctx, 9)
 	f.OK(err)
 	return f.listing("repair", executed()[before:])
 }
