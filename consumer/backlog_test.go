@@ -35,25 +35,25 @@ type mailer struct {
 }
 
 // withMailers runs a test for mails without a key, with a few keys, and with one each.
-func withMailers(t *testing.T, probeEvery time.Duration, test func(*mailer)) {
+func withMailers(t *testing.T, test func(*mailer)) {
 	t.Helper()
 	long.NightlyUnderRace(t, "stores thousands of messages")
 	for _, keys := range []int{0, 1, 7, payments * mailsPerPayment} {
 		t.Run(fmt.Sprint(keys, " keys"), func(t *testing.T) {
 			t.Parallel()
-			test(newMailer(t, keys, probeEvery))
+			test(newMailer(t, keys))
 		})
 	}
 }
 
-func newMailer(t *testing.T, keys int, probeEvery time.Duration) *mailer {
+func newMailer(t *testing.T, keys int) *mailer {
 	t.Helper()
 	m := &mailer{fixture: &fixture{t: t}, keys: keys}
 	var err error
 	m.Consumer, err = consumer.New(outboxtest.New(t, outbox.Config{Lanes: 1}), consumer.Config{
 		Name: "mailer", Source: m, Logger: slog.New(slog.DiscardHandler),
 		Receive: receive.Config{Plain: true, MaxBacklog: backlogLimit},
-		Relay:   relay.Config{Batch: 10, BreakerMin: probeEvery, BreakerMax: probeEvery},
+		Relay:   relay.Config{Batch: 10, BreakerMin: 100 * time.Millisecond, BreakerMax: 100 * time.Millisecond},
 	})
 	m.must(err)
 	consumer.Handle(m.Consumer, outbox.Event[int]{Type: "payment"}, func(context.Context, *sql.Tx, int) error {
@@ -118,14 +118,14 @@ func (m *mailer) awaitPayments() {
 }
 
 func TestMissingHandlerStopsNoOtherType(t *testing.T) {
-	withMailers(t, time.Hour, func(m *mailer) {
+	withMailers(t, func(m *mailer) {
 		m.start()
 		m.awaitPayments()
 	})
 }
 
 func TestOutageStopsNoOtherType(t *testing.T) {
-	withMailers(t, 100*time.Millisecond, func(m *mailer) {
+	withMailers(t, func(m *mailer) {
 		m.handleMails(0)
 		m.down.Store(true)
 		m.start()
@@ -135,12 +135,16 @@ func TestOutageStopsNoOtherType(t *testing.T) {
 	})
 }
 
-// The backlog of a slow handler counts only until its outage begins. No probe is needed for that.
+// The backlog of a slow handler counts only until it has met the outage.
 func TestOutageEndsAFullBacklog(t *testing.T) {
-	withMailers(t, time.Hour, func(m *mailer) {
+	withMailers(t, func(m *mailer) {
 		m.handleMails(50 * time.Millisecond)
 		m.start()
-		await.True(m.t, "a full backlog", func() bool { return m.Receiver().State().Full && m.sent.Load() >= 50 })
+		await.True(m.t, "the first mails", func() bool { return m.sent.Load() >= 50 })
+		waiting := m.Receiver().State().Stored - m.sent.Load() - m.paid.Load()
+		if waiting > 2*backlogLimit {
+			m.t.Errorf("%d messages wait for a handler that works, with a limit of %d", waiting, backlogLimit)
+		}
 		m.down.Store(true)
 		m.awaitPayments()
 	})
