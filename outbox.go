@@ -68,7 +68,6 @@ type Outbox struct {
 	inject  func(context.Context, map[string]string)
 	reviser dialect.Reviser // nil without Config.Revisions
 	wakeups wakeups
-	written written
 	logger  *slog.Logger
 	warned  sync.Map // the warnings logged so far
 }

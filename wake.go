@@ -3,12 +3,10 @@ package outbox
 import (
 	"context"
 	"database/sql"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // wakeups passes wake-ups on to relays.
@@ -42,7 +40,7 @@ const wakeTimeout = 5 * time.Second
 // Wake tells relays that messages were committed. Call it after the commit. Relays made from
 // this Outbox then poll at once, and so do those of other processes if Config.Notify is set.
 // Wake returns at once and never fails: a lost wake-up only delays messages until the next poll.
-func (o *Outbox) Wake() { o.wakeups.wake(nil) }
+func (o *Outbox) Wake() { o.wakeups.Wake(nil) }
 
 // WakeKeys is [Outbox.Wake] for a caller that knows the keys of the committed messages. If a
 // relay made from this Outbox still holds their lanes, it reads them without a poll.
@@ -56,10 +54,11 @@ func (o *Outbox) WakeKeys(keys ...string) {
 		}
 		lanes[i] = dialect.LaneOfKey(dialect.KeyHash(key), o.tables.Lanes)
 	}
-	o.wakeups.wake(lanes)
+	o.wakeups.Wake(lanes)
 }
 
-func (w *wakeups) wake(lanes []int) {
+// Wake implements sqltx.Waker.
+func (w *wakeups) Wake(lanes []int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, wake := range w.subs {
@@ -74,23 +73,6 @@ func (w *wakeups) wake(lanes []int) {
 	}
 	w.sending = true
 	go w.send()
-}
-
-// afterCommit wakes the relays after tx commits, if its owner watches it.
-func (w *wakeups) afterCommit(tx Tx, messages []dialect.Message) {
-	watch := sqltx.WatchOf(tx)
-	if watch == nil {
-		return
-	}
-	var lanes []int
-	for i := range messages {
-		if messages[i].Delay > 0 { // only a poll can find it
-			lanes = nil
-			break
-		}
-		lanes = append(lanes, messages[i].Lane)
-	}
-	watch.After(func() { w.wake(lanes) })
 }
 
 func (w *wakeups) send() {
@@ -131,49 +113,4 @@ func (o *Outbox) OnWakeLanes(wake func(lanes []int)) (stop func()) {
 		defer w.mu.Unlock()
 		delete(w.subs, id)
 	}
-}
-
-// written collects the lanes that each transaction of [Outbox.InTx] has written to.
-type written struct {
-	mu    sync.Mutex
-	lanes map[*sql.Tx][]int
-}
-
-func (w *written) begin(tx *sql.Tx) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.lanes == nil {
-		w.lanes = make(map[*sql.Tx][]int)
-	}
-	w.lanes[tx] = nil
-}
-
-// add records the messages' lanes, if InTx began the transaction. A delayed message marks the
-// lanes as unknown, because only a poll can find it.
-func (w *written) add(in Tx, messages []dialect.Message) {
-	tx, _ := in.(*sql.Tx)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	lanes, ok := w.lanes[tx]
-	if !ok {
-		return
-	}
-	for i := range messages {
-		if messages[i].Delay > 0 {
-			delete(w.lanes, tx)
-			return
-		}
-		if lane := messages[i].Lane; !slices.Contains(lanes, lane) {
-			lanes = append(lanes, lane)
-		}
-	}
-	w.lanes[tx] = lanes
-}
-
-// end forgets tx and returns its lanes.
-func (w *written) end(tx *sql.Tx) []int {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	defer delete(w.lanes, tx)
-	return w.lanes[tx]
 }

@@ -71,3 +71,25 @@ func TestWakeNamesLanes(t *testing.T) {
 		}
 	}
 }
+
+func TestCommitWakesEachOutboxOnce(t *testing.T) {
+	events := migrated(t, outbox.Config{})
+	jobs, err := outbox.New(events.DB(), events.Dialect(), outbox.Config{Prefix: "jobs", Lanes: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := jobs.Migrate(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	defer events.OnWakeLanes(func(lanes []int) { got = append(got, fmt.Sprint("events", lanes)) })()
+	defer jobs.OnWakeLanes(func(lanes []int) { got = append(got, fmt.Sprint("jobs", lanes)) })()
+	err = events.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, first := jobs.Enqueue(ctx, tx, outbox.Message{Topic: "t", Type: "t"})
+		_, second := jobs.Enqueue(ctx, tx, outbox.Message{Topic: "t", Type: "t"})
+		return errors.Join(first, second)
+	})
+	if want := "[events[] jobs[0]]"; err != nil || fmt.Sprint(got) != want {
+		t.Errorf("got the wake-ups %v (%v), want %s", got, err, want)
+	}
+}

@@ -43,8 +43,9 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 		}
 		records[i], ids[i] = r, r.ID
 	}
-	o.written.add(tx, records)
-	o.wakeups.afterCommit(tx, records) //nolint:contextcheck // the signal outlives the call
+	if watch := sqltx.WatchOf(tx); watch != nil {
+		watch.Add(&o.wakeups, records)
+	}
 	if o.reviser != nil {
 		rest, err := o.revise(ctx, tx, records)
 		if err != nil {
@@ -70,8 +71,9 @@ func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx conte
 		return o.wrap("begin", err)
 	}
 	defer end.Rollback() //nolint:errcheck // a no-op after a commit; otherwise the first error counts
-	o.written.begin(tx)
-	defer o.written.end(tx)
+	watch := sqltx.NewWatch(tx)
+	defer watch.Stop()
+	watch.Add(&o.wakeups, nil) // f may enqueue through a wrapper of tx, or in SQL
 	if err := f(ctx, tx); err != nil {
 		return err
 	}
@@ -81,7 +83,7 @@ func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx conte
 	} else if err != nil {
 		return o.wrap("commit", err)
 	}
-	o.wakeups.wake(o.written.end(tx)) //nolint:contextcheck // the signal outlives the call
+	watch.Committed()
 	return nil
 }
 

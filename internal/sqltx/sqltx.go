@@ -1,4 +1,4 @@
-// Package sqltx runs transactions, adapts those of libraries that rewrite statements, and runs work after a commit.
+// Package sqltx runs transactions, adapts those of libraries that rewrite statements, and wakes relays after a commit.
 package sqltx
 
 import (
