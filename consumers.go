@@ -64,8 +64,8 @@ type ReceiverState struct {
 // empty for an outbox that only sends, and before schema version 6. If the engine keeps no reports,
 // the error matches [errors.ErrUnsupported].
 func (o *Outbox) Receivers(ctx context.Context) ([]ReceiverState, error) {
-	stored, err := o.engine.Reports(ctx, o.db)
-	if err != nil && o.engine.Dialect.Classify(err) != dialect.Missing {
+	stored, err := o.engine().Reports(ctx, o.db)
+	if err != nil && o.engine().Dialect.Classify(err) != dialect.Missing {
 		return nil, o.wrap("receivers", err)
 	}
 	list := make([]ReceiverState, len(stored))
@@ -112,7 +112,7 @@ func (o *Outbox) Positions(ctx context.Context, topic string) ([]Position, error
 	return list, err
 }
 
-func (o *Outbox) positionTable() *position.Table { return position.TableOf(o.engine, o.db) }
+func (o *Outbox) positionTable() *position.Table { return position.TableOf(o.engine(), o.db) }
 
 func (o *Outbox) positions(ctx context.Context, topic string) ([]position.Position, error) {
 	table := o.positionTable()
@@ -197,7 +197,7 @@ func positionSelection(topic string, list []position.Position) string {
 // it runs, it takes the outbox back. TakeOver does nothing if no handlers serve the outbox.
 func (p *Operator) TakeOver(ctx context.Context, consumer string) error {
 	o := p.o
-	handlers, err := control.ForTakeOver(ctx, o.engine, o.db, consumer)
+	handlers, err := control.ForTakeOver(ctx, o.engine(), o.db, consumer)
 	if other, ok := errors.AsType[control.OtherConsumerError](err); ok {
 		return fmt.Errorf("%s: %w", ActionTakeOver, &InvalidError{Field: "consumer", Reason: other.Error()})
 	}
@@ -205,7 +205,7 @@ func (p *Operator) TakeOver(ctx context.Context, consumer string) error {
 		return o.wrap(ActionTakeOver, err)
 	}
 	_, err = p.record(ctx, ActionTakeOver, "--take-over "+shell.Quote(consumer), func() (int, error) {
-		deleted, err := handlers.Delete(ctx, o.engine.Table, o.db)
+		deleted, err := handlers.Delete(ctx, o.engine().Table, o.db)
 		if !deleted {
 			return 0, o.wrap(ActionTakeOver, err)
 		}

@@ -143,15 +143,15 @@ func (p *Operator) control(ctx context.Context, action string, s Scope, setting 
 			return false, fmt.Errorf("%s: %w", action, err)
 		}
 	}
-	if !o.engine.Has.Controller {
-		return false, fmt.Errorf("%s (%s): the engine has no pauses, paces or deadlines: %w", action, o.engine.Dialect.Name(), errors.ErrUnsupported)
+	if !o.engine().Has.Controller {
+		return false, fmt.Errorf("%s (%s): the engine has no pauses, paces or deadlines: %w", action, o.engine().Dialect.Name(), errors.ErrUnsupported)
 	}
 	_, err = p.record(ctx, action, s.String()+setting, func() (int, error) {
-		changed, err = control.Change(ctx, o.engine.Controller, o.db, control.Scope(s), edit)
+		changed, err = control.Change(ctx, o.engine().Controller, o.db, control.Scope(s), edit)
 		switch {
 		case errors.Is(err, control.ErrTooMany), errors.Is(err, control.ErrTooLong):
 			return 0, fmt.Errorf("%s: %w: %w", action, ErrInvalid, err)
-		case o.engine.Dialect.Classify(err) == dialect.Missing:
+		case o.engine().Dialect.Classify(err) == dialect.Missing:
 			err = fmt.Errorf("it needs schema version 7, and that version's grants: %w", err)
 		}
 		return 0, o.wrap(action, err)
@@ -184,12 +184,12 @@ func (o *Outbox) Controls(ctx context.Context) ([]Control, error) {
 
 // rules returns the stored rules and, if there are any, the database's time.
 func (o *Outbox) rules(ctx context.Context) (state control.State, now time.Time, err error) {
-	state, err = control.Read(ctx, o.engine.Controller, o.db)
+	state, err = control.Read(ctx, o.engine().Controller, o.db)
 	if len(state.Rules) > 0 && err == nil {
-		now, err = o.engine.Clock(ctx, o.db)
+		now, err = o.engine().Clock(ctx, o.db)
 	}
 	if err != nil {
-		return control.State{}, now, o.engine.UnlessAbsent(err)
+		return control.State{}, now, o.engine().UnlessAbsent(err)
 	}
 	return state, now, nil
 }
@@ -241,7 +241,7 @@ func (o *Outbox) obedience(ctx context.Context) (ob Obedience, some bool, err er
 	if err != nil {
 		return ob, false, err
 	}
-	followers, err := control.Followers(ctx, o.engine.Controller, o.db)
+	followers, err := control.Followers(ctx, o.engine().Controller, o.db)
 	if err != nil {
 		return ob, false, o.wrap("obedience", err)
 	}
@@ -254,7 +254,7 @@ func (o *Outbox) owners(ctx context.Context) (holds map[string]bool, err error) 
 	if err != nil && !errors.Is(err, engine.ErrLacks) {
 		return nil, err
 	}
-	lanes, err := o.engine.ViewLanes(ctx, o.db)
+	lanes, err := o.engine().ViewLanes(ctx, o.db)
 	return control.Owners(relays, lanes), o.wrap("obedience", err)
 }
 

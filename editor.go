@@ -58,7 +58,7 @@ func (ed *editor) apply(ctx context.Context, p *Operator, e Edit, dead bool) (in
 	}
 	flags := fmt.Sprintf("--id %s (SHA-256 from %x to %x)", e.ID, sha256.Sum256(plan.Old.Payload), sha256.Sum256(plan.Payload))
 	return p.record(ctx, ActionEdit, flags, func() (int, error) {
-		err := batchsize.Insist(ctx, o.engine.Dialect, func() error { return o.engine.Edit(ctx, o.db, &plan.Edit) })
+		err := batchsize.Insist(ctx, o.engine().Dialect, func() error { return o.engine().Edit(ctx, o.db, &plan.Edit) })
 		if errors.Is(err, optional.ErrChanged) {
 			return 0, wrongState("is not " + plan.state() + " any more, or " + justChanged)
 		}
@@ -80,7 +80,7 @@ func (ed *editor) apply(ctx context.Context, p *Operator, e Edit, dead bool) (in
 // plan checks e against its message, and converts it for the engine.
 func (ed *editor) plan(ctx context.Context, e Edit) (*editPlan, error) {
 	o := ed.o
-	if !o.engine.Has.Builtin {
+	if !o.engine().Has.Builtin {
 		return nil, o.wrap(ActionEdit, engine.ErrOutside)
 	}
 	old, err := ed.find(ctx, e.ID)
@@ -123,10 +123,10 @@ func (ed *editor) plan(ctx context.Context, e Edit) (*editPlan, error) {
 func (ed *editor) find(ctx context.Context, id uuid.UUID) (*Parked, error) {
 	o := ed.o
 	kind := Dead
-	rows, err := o.engine.Store.Parked(ctx, o.db, optional.DeadWithID(id), 0, 2)
+	rows, err := o.engine().Store.Parked(ctx, o.db, optional.DeadWithID(id), 0, 2)
 	if err == nil && len(rows) == 0 && !ed.onlyDead {
 		kind = "parked"
-		rows, err = o.engine.Store.Parked(ctx, o.db, dialect.Filter{IDs: [][16]byte{id}}, 0, 2)
+		rows, err = o.engine().Store.Parked(ctx, o.db, dialect.Filter{IDs: [][16]byte{id}}, 0, 2)
 	}
 	switch {
 	case err != nil:

@@ -132,9 +132,9 @@ func (o *Outbox) wrap(op string, err error) error {
 		return nil
 	}
 	if errors.Is(err, engine.ErrLacks) { // the database had no part in it
-		return fmt.Errorf("%s (%s): %w", op, o.engine.Dialect.Name(), err)
+		return fmt.Errorf("%s (%s): %w", op, o.engine().Dialect.Name(), err)
 	}
-	return shell.AddressError(&Error{Op: op, Engine: o.engine.Dialect.Name(), Class: o.engine.Dialect.Classify(err), Err: err}, shell.Selector(o.tables))
+	return shell.AddressError(&Error{Op: op, Engine: o.engine().Dialect.Name(), Class: o.engine().Dialect.Classify(err), Err: err}, shell.Selector(o.tables))
 }
 
 // ErrMoved means that the outbox has moved to another database, or is moving there. The

@@ -232,10 +232,10 @@ func formatBound(t time.Time) string {
 // supports returns an error if the store would ignore a part of f.
 func (o *Outbox) supports(f selection.Filter) error {
 	if f.NeedsFull() && !o.source().Full() {
-		return fmt.Errorf("%s cannot select messages by the time of their enqueue: %w", o.engine.Dialect.Name(), errors.ErrUnsupported)
+		return fmt.Errorf("%s cannot select messages by the time of their enqueue: %w", o.engine().Dialect.Name(), errors.ErrUnsupported)
 	}
-	if !o.engine.Has.Controller && f.OlderThan != 0 {
-		return fmt.Errorf("%s cannot select messages by age: %w", o.engine.Dialect.Name(), errors.ErrUnsupported)
+	if !o.engine().Has.Controller && f.OlderThan != 0 {
+		return fmt.Errorf("%s cannot select messages by age: %w", o.engine().Dialect.Name(), errors.ErrUnsupported)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ const DefaultCount = 1_000_000
 // Stats counts messages and lanes. Each count stops at [DefaultCount], so the call is cheap with any backlog.
 // The counts stop at a lower number if they would exceed the server's statement timeout.
 func (o *Outbox) Stats(ctx context.Context) (Stats, error) {
-	s, _, err := new(batchsize.Size).Stats(ctx, o.engine, o.db, DefaultCount)
+	s, _, err := new(batchsize.Size).Stats(ctx, o.engine(), o.db, DefaultCount)
 	return s, o.wrap("stats", err)
 }
 
@@ -71,7 +71,7 @@ func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) (
 		return nil, fmt.Errorf("parked: %w", err)
 	}
 	var list []Parked
-	_, err = new(batchsize.Size).All(ctx, o.engine, limit, limit, func(n int) (int, error) {
+	_, err = new(batchsize.Size).All(ctx, o.engine(), limit, limit, func(n int) (int, error) {
 		page, err := o.source().ListParked(ctx, d, after, n)
 		if err != nil || len(page) == 0 {
 			return 0, err
@@ -95,7 +95,7 @@ type RelayState = dialect.RelayState
 // the payload itself if payload is true. It locks nothing. If the engine's Store is not
 // a [dialect.ContentViewer], the error matches [errors.ErrUnsupported].
 func (o *Outbox) Content(ctx context.Context, id uuid.UUID, payload bool) (c Content, found bool, err error) {
-	c, found, err = o.engine.ContentViewer.ViewContent(ctx, o.db, id, payload)
+	c, found, err = o.engine().ContentViewer.ViewContent(ctx, o.db, id, payload)
 	return c, found, o.wrap("content", err)
 }
 
@@ -103,8 +103,8 @@ func (o *Outbox) Content(ctx context.Context, id uuid.UUID, payload bool) (c Con
 // relay stays listed until its entry expires. If the engine's Store is not a
 // [dialect.Roster], the error matches [errors.ErrUnsupported].
 func (o *Outbox) Relays(ctx context.Context) ([]RelayState, error) {
-	list, err := o.engine.Relays(ctx, o.db)
-	if err != nil && o.engine.Dialect.Classify(err) == dialect.Missing {
+	list, err := o.engine().Relays(ctx, o.db)
+	if err != nil && o.engine().Dialect.Classify(err) == dialect.Missing {
 		err = fmt.Errorf("the schema has no list of relays: run `outbox migrate%s` or call Migrate: %w", shell.Selector(o.tables), err)
 	}
 	list = slices.DeleteFunc(list, control.IsOldReport)
@@ -129,7 +129,7 @@ const recentRows = 1000
 // Recent reports what was published lately. If the engine's Store is not a
 // [dialect.Viewer], the error matches [errors.ErrUnsupported].
 func (o *Outbox) Recent(ctx context.Context) (Recent, error) {
-	done, err := o.engine.ViewDone(ctx, o.db, recentRows)
+	done, err := o.engine().ViewDone(ctx, o.db, recentRows)
 	if err != nil {
 		return Recent{}, o.wrap("recent", err)
 	}
@@ -159,7 +159,7 @@ type Standing = dialect.Standing
 // takes no locks. If the Store is not a [dialect.Viewer], the error matches
 // [errors.ErrUnsupported].
 func (o *Outbox) Find(ctx context.Context, id uuid.UUID) ([]Standing, error) {
-	list, err := o.engine.Viewer.ViewMessage(ctx, o.db, id)
+	list, err := o.engine().Viewer.ViewMessage(ctx, o.db, id)
 	for i := range list {
 		frozen.DecodeStanding(&list[i])
 	}
@@ -188,7 +188,7 @@ type Wait = dialect.Wait
 // If the Store is not a [dialect.WaitViewer], the result is [Stats.OldestReady] as a ready message
 // without a topic, or empty if that is 0.
 func (o *Outbox) Waits(ctx context.Context) ([]Wait, error) {
-	list, err := o.engine.ViewWaits(ctx, o.db)
+	list, err := o.engine().ViewWaits(ctx, o.db)
 	if err != nil {
 		return nil, o.wrap("waits", err)
 	}
@@ -239,7 +239,7 @@ func (o *Outbox) FindKey(ctx context.Context, key string, limit int) (list []Key
 }
 
 func (o *Outbox) search(op, key string) (*sqlkey.Search, error) {
-	search, ok := sqlkey.New(o.engine, o.db, key)
+	search, ok := sqlkey.New(o.engine(), o.db, key)
 	if !ok {
 		return nil, o.wrap(op+" by key", engine.ErrOutside)
 	}

@@ -89,7 +89,7 @@ func (p *Operator) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions)
 // KeepPartitions calls [Outbox.KeepPartitions] and records how many partitions it
 // dropped.
 func (p *Operator) KeepPartitions(ctx context.Context, olderThan time.Duration) (kept dialect.Partitions, err error) {
-	if !p.o.engine.Has.Partitioner || olderThan < 0 {
+	if !p.o.engine().Has.Partitioner || olderThan < 0 {
 		return p.o.KeepPartitions(ctx, olderThan) // does nothing, or rejects the age
 	}
 	_, err = p.record(ctx, ActionDrop, "--older-than "+olderThan.String(), func() (int, error) {
@@ -116,7 +116,7 @@ func (p *Operator) PurgeInbox(ctx context.Context, olderThan time.Duration, limi
 		return 0, fmt.Errorf("%s: %w", ActionPurgeInbox, &InvalidError{Field: "older than", Reason: fmt.Sprintf("is %v, so a late redelivery would be handled twice: give 168h (7 days) or more", olderThan)})
 	}
 	return p.record(ctx, ActionPurgeInbox, limited("--older-than "+olderThan.String(), limit), func() (int, error) {
-		n, err := p.o.inSteps(ctx, limit, func(n int) (int, error) { return p.o.engine.Store.PurgeInbox(ctx, p.o.db, olderThan, n) })
+		n, err := p.o.inSteps(ctx, limit, func(n int) (int, error) { return p.o.engine().Store.PurgeInbox(ctx, p.o.db, olderThan, n) })
 		return n, p.o.wrap(ActionPurgeInbox, err)
 	})
 }
@@ -168,7 +168,7 @@ func (p *Operator) record(ctx context.Context, action, selection string, do func
 		return 0, fmt.Errorf("%s: %w", action, err)
 	}
 	entry := dialect.AuditEntry{ID: id, Who: p.who, Action: action, Selection: truncate(selection, dialect.MaxSelection), Why: p.why}
-	if err := p.o.engine.WriteAudit(ctx, p.o.db, entry); err != nil {
+	if err := p.o.engine().WriteAudit(ctx, p.o.db, entry); err != nil {
 		return 0, fmt.Errorf("%s: nothing is changed, because the audit cannot be written: %w", action, p.o.wrap("audit", err))
 	}
 	n, err := do()
@@ -198,8 +198,8 @@ func (p *Operator) end(ctx context.Context, entry dialect.AuditEntry) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditTime)
 	defer cancel()
 	for try := 1; ; try++ {
-		err := p.o.engine.WriteAudit(ctx, p.o.db, entry)
-		switch class := p.o.engine.Dialect.Classify(err); {
+		err := p.o.engine().WriteAudit(ctx, p.o.db, entry)
+		switch class := p.o.engine().Dialect.Classify(err); {
 		case err == nil, class == dialect.Duplicate && try > 1: // an earlier try succeeded
 			return nil
 		case try == auditTries || class != dialect.Conflict && class != dialect.Transient && class != dialect.OutcomeUnknown:
@@ -258,7 +258,7 @@ const (
 )
 
 // Audits reports whether the engine keeps an audit log.
-func (o *Outbox) Audits() bool { return o.engine.Has.Auditor }
+func (o *Outbox) Audits() bool { return o.engine().Has.Auditor }
 
 // Audit lists up to limit actions with Pos below before, newest first. Pass 0 for the
 // first page and the last Pos for the next. If the engine's Store is not a
@@ -267,6 +267,6 @@ func (o *Outbox) Audit(ctx context.Context, before int64, limit int) ([]Audited,
 	if limit < 1 {
 		return nil, fmt.Errorf("audit: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0", limit)})
 	}
-	list, err := o.engine.Audit(ctx, o.db, cmp.Or(before, math.MaxInt64), limit)
+	list, err := o.engine().Audit(ctx, o.db, cmp.Or(before, math.MaxInt64), limit)
 	return list, o.wrap("audit", err)
 }

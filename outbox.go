@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/seat"
 )
 
 // Tx is the open transaction that carries the business change. *sql.Tx implements it, and an
@@ -61,7 +62,7 @@ const DefaultPrefix = "outbox"
 // them. It is safe for concurrent use.
 type Outbox struct {
 	engineHolder
-	engine  *engine.Engine
+	consumerSeat
 	db      *sql.DB
 	tables  dialect.Tables
 	limits  Limits
@@ -72,8 +73,13 @@ type Outbox struct {
 	warned  sync.Map // the warnings logged so far
 }
 
-// engineHolder lets the other packages of this module call engine.Of.
-type engineHolder = engine.Holder
+// These names are unexported, so only this module can call engine.Of and seat.Take.
+type (
+	engineHolder = engine.Holder
+	consumerSeat = seat.Seat
+)
+
+func (o *Outbox) engine() *engine.Engine { return engine.Of(o) }
 
 // New returns an outbox on db. It validates cfg and does no I/O; call [Outbox.Check] at
 // startup to verify the database. Every operation except Enqueue uses db. The outbox
@@ -95,7 +101,7 @@ func New(db *sql.DB, d dialect.Dialect, cfg Config) (*Outbox, error) {
 		return nil, fmt.Errorf("new outbox: %w: %w", ErrInvalid, err)
 	}
 	e := engine.New(d, store)
-	o := &Outbox{engineHolder: engine.Hold(e), engine: e, db: db, tables: tables, limits: limits, inject: cfg.Inject, logger: cfg.Logger}
+	o := &Outbox{engineHolder: engine.Hold(e), db: db, tables: tables, limits: limits, inject: cfg.Inject, logger: cfg.Logger}
 	if cfg.Notify {
 		if e.Waker == nil {
 			return nil, fmt.Errorf("new outbox: %w: Config.Notify is set, but %s cannot wake other processes: leave it out, polling finds every message", ErrInvalid, d.Name())
@@ -115,10 +121,10 @@ func New(db *sql.DB, d dialect.Dialect, cfg Config) (*Outbox, error) {
 func (o *Outbox) DB() *sql.DB { return o.db }
 
 // Dialect returns the engine of the outbox.
-func (o *Outbox) Dialect() dialect.Dialect { return o.engine.Dialect }
+func (o *Outbox) Dialect() dialect.Dialect { return o.engine().Dialect }
 
 // Store returns the engine bound to the outbox's tables, for relays.
-func (o *Outbox) Store() dialect.Store { return o.engine.Store }
+func (o *Outbox) Store() dialect.Store { return o.engine().Store }
 
 // Tables returns the names of the tables, with the defaults filled in.
 func (o *Outbox) Tables() dialect.Tables { return o.tables }

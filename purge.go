@@ -19,7 +19,7 @@ func (o *Outbox) Purge(ctx context.Context, olderThan time.Duration, limit int) 
 	if olderThan < 0 {
 		return 0, fmt.Errorf("purge: %w", &InvalidError{Field: "older than", Reason: "is an age: give a duration of 0 or more"})
 	}
-	n, err := o.inSteps(ctx, limit, func(n int) (int, error) { return o.engine.Store.Purge(ctx, o.db, olderThan, n) })
+	n, err := o.inSteps(ctx, limit, func(n int) (int, error) { return o.engine().Store.Purge(ctx, o.db, olderThan, n) })
 	return n, o.wrap("purge", err)
 }
 
@@ -30,8 +30,8 @@ func (o *Outbox) Purgeable(ctx context.Context, olderThan time.Duration) (int, e
 		return 0, fmt.Errorf("purge: %w", &InvalidError{Field: "older than", Reason: "is an age: give a duration of 0 or more"})
 	}
 	var n int
-	err := new(batchsize.Size).Do(ctx, o.engine, DefaultCount, func(limit int) (err error) {
-		n, err = o.engine.Store.Purgeable(ctx, o.db, olderThan, limit)
+	err := new(batchsize.Size).Do(ctx, o.engine(), DefaultCount, func(limit int) (err error) {
+		n, err = o.engine().Store.Purgeable(ctx, o.db, olderThan, limit)
 		return err
 	})
 	return n, o.wrap("purge", err)
@@ -44,14 +44,14 @@ func (o *Outbox) Purgeable(ctx context.Context, olderThan time.Duration) (int, e
 // The database user must own the tables; see docs/reference/engines/README.md for the cost. If the
 // engine has no partitions, the error matches [errors.ErrUnsupported].
 func (o *Outbox) PartitionDone(ctx context.Context) (bool, error) {
-	if !o.engine.Has.Partitioner {
-		return false, fmt.Errorf("partition done: %s keeps done in one table: %w", o.engine.Dialect.Name(), errors.ErrUnsupported)
+	if !o.engine().Has.Partitioner {
+		return false, fmt.Errorf("partition done: %s keeps done in one table: %w", o.engine().Dialect.Name(), errors.ErrUnsupported)
 	}
-	did, err := o.engine.PartitionDone(ctx, o.db)
+	did, err := o.engine().PartitionDone(ctx, o.db)
 	if err != nil {
 		return did, o.wrap("partition done", err)
 	}
-	_, err = o.engine.KeepPartitions(ctx, o.db, forever)
+	_, err = o.engine().KeepPartitions(ctx, o.db, forever)
 	return did, o.wrap("partition done", err)
 }
 
@@ -63,7 +63,7 @@ func (o *Outbox) KeepPartitions(ctx context.Context, olderThan time.Duration) (d
 	if olderThan < 0 {
 		return dialect.Partitions{}, fmt.Errorf("keep partitions: %w", &InvalidError{Field: "older than", Reason: "is an age: give a duration of 0 or more"})
 	}
-	kept, err := o.engine.KeepPartitions(ctx, o.db, olderThan)
+	kept, err := o.engine().KeepPartitions(ctx, o.db, olderThan)
 	return kept, o.wrap("keep partitions", err)
 }
 
@@ -73,7 +73,7 @@ const forever = 100 * 365 * 24 * time.Hour
 // inSteps calls do until it changes fewer messages than asked for, or until the total reaches limit (0 means
 // no limit). It sizes the steps to stay within the server's statement and lock timeouts.
 func (o *Outbox) inSteps(ctx context.Context, limit int, do func(n int) (int, error)) (int, error) {
-	return batchsize.Run(ctx, o.engine, selection.Step, limit, do)
+	return batchsize.Run(ctx, o.engine(), selection.Step, limit, do)
 }
 
 // Erasure counts the messages of a key after [Outbox.Erase].

@@ -103,15 +103,15 @@ func (o *Outbox) discardOf(f Filter) (selection.Filter, error) {
 	if err != nil {
 		return d, fmt.Errorf("%s: %w", ActionDiscard, err)
 	}
-	if !o.engine.Has.ReadyDiscarder && slices.Contains(f.States, Ready) {
-		return d, fmt.Errorf("%s (%s): the engine can discard only parked messages: %w", ActionDiscard, o.engine.Dialect.Name(), errors.ErrUnsupported)
+	if !o.engine().Has.ReadyDiscarder && slices.Contains(f.States, Ready) {
+		return d, fmt.Errorf("%s (%s): the engine can discard only parked messages: %w", ActionDiscard, o.engine().Dialect.Name(), errors.ErrUnsupported)
 	}
 	return d, nil
 }
 
 // source returns the outbox as a source for one command.
 func (o *Outbox) source() *selection.Source {
-	return selection.New(o.engine, o.db, o.tables.Lanes)
+	return selection.New(o.engine(), o.db, o.tables.Lanes)
 }
 
 // waitingSelection returns the selection of a requeue or a discard.

@@ -120,7 +120,7 @@ type UndoOptions struct {
 // The check reads all that was published since the oldest message's enqueue. For an engine from another module,
 // the error matches [errors.ErrUnsupported].
 func (o *Outbox) SelectUndo(ctx context.Context, f Filter, opts UndoOptions) (*Selection, error) {
-	if !o.engine.Has.Builtin {
+	if !o.engine().Has.Builtin {
 		return nil, o.wrap(ActionUndo, engine.ErrOutside)
 	}
 	if len(f.States) > 0 && !slices.Equal(f.States, []string{Discarded}) {
@@ -220,7 +220,7 @@ func (o *Outbox) replayOf(action string, f Filter, opts ReplayOptions) (q select
 		q.Filter, err = f.forReplay()
 	}
 	if err == nil && !o.source().Full() && (opts.NewIDs || !q.Plain()) {
-		err = fmt.Errorf("%s cannot give messages new ids, or select done ones by their error or enqueue: %w", o.engine.Dialect.Name(), errors.ErrUnsupported)
+		err = fmt.Errorf("%s cannot give messages new ids, or select done ones by their error or enqueue: %w", o.engine().Dialect.Name(), errors.ErrUnsupported)
 	}
 	if err == nil && opts.Resume != "" {
 		if bad := q.Resume(opts.Resume); bad != nil {

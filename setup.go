@@ -27,15 +27,15 @@ import (
 // the user may not create tables, Migrate logs a warning and returns no error. The same goes for the
 // routines that producers in other languages call (docs/produce/other-languages.md), which Migrate creates last.
 func (o *Outbox) Migrate(ctx context.Context) ([]int, error) {
-	applied, err := o.engine.Store.Migrate(ctx, o.db)
-	if err != nil && len(applied) == 0 && o.engine.Dialect.Classify(err) == dialect.Other && o.lacksOnlyOptionalSteps(ctx) {
+	applied, err := o.engine().Store.Migrate(ctx, o.db)
+	if err != nil && len(applied) == 0 && o.engine().Dialect.Classify(err) == dialect.Other && o.lacksOnlyOptionalSteps(ctx) {
 		o.warn(ctx, "an optional schema upgrade failed: run `outbox migrate` as the tables' owner: "+err.Error())
 		return nil, nil
 	}
 	if err != nil {
 		return applied, o.wrap("migrate", err)
 	}
-	_, warning := sqlroutine.Install(ctx, o.engine, o.db)
+	_, warning := sqlroutine.Install(ctx, o.engine(), o.db)
 	if warning != "" {
 		o.warn(ctx, warning)
 	}
@@ -44,13 +44,13 @@ func (o *Outbox) Migrate(ctx context.Context) ([]int, error) {
 
 // lacksOnlyOptionalSteps reports whether the schema is out of date but works.
 func (o *Outbox) lacksOnlyOptionalSteps(ctx context.Context) bool {
-	in, err := o.engine.Store.Inspect(ctx, o.db)
+	in, err := o.engine().Store.Inspect(ctx, o.db)
 	_, newest := o.versions()
 	return err == nil && in.Version < newest && len(o.Problems(in)) == 0
 }
 
 // Schema returns the DDL of the tables, for people to read or run. `outbox schema --routines` prints that of the routines.
-func (o *Outbox) Schema() []dialect.Step { return o.engine.Store.Steps() }
+func (o *Outbox) Schema() []dialect.Step { return o.engine().Store.Steps() }
 
 // Check compares the database with what the outbox needs: server version, driver,
 // session settings, tables, counters, schema version and number of lanes. The error
@@ -58,7 +58,7 @@ func (o *Outbox) Schema() []dialect.Step { return o.engine.Store.Steps() }
 // stop the outbox go to Config.Logger, once each. If the outbox has moved, the error says
 // where and also matches [ErrMoved].
 func (o *Outbox) Check(ctx context.Context) error {
-	in, err := o.engine.Store.Inspect(ctx, o.db)
+	in, err := o.engine().Store.Inspect(ctx, o.db)
 	if err != nil {
 		return o.wrap("check", err)
 	}
@@ -67,7 +67,7 @@ func (o *Outbox) Check(ctx context.Context) error {
 		o.warn(ctx, warning)
 	}
 	if problems := o.Problems(in); len(problems) > 0 {
-		err = fmt.Errorf("check (%s): %w: %s", o.engine.Dialect.Name(), ErrNotReady, strings.Join(problems, "; "))
+		err = fmt.Errorf("check (%s): %w: %s", o.engine().Dialect.Name(), ErrNotReady, strings.Join(problems, "; "))
 	}
 	if in.MovedTo != "" {
 		return movedError{err}
@@ -80,7 +80,7 @@ func (o *Outbox) warn(ctx context.Context, warning string) {
 	warning = shell.Address(warning, shell.Selector(o.tables))
 	_, logged := o.warned.LoadOrStore(warning, nil)
 	if !logged {
-		cmp.Or(o.logger, slog.Default()).WarnContext(ctx, "outbox needs attention", "engine", o.engine.Dialect.Name(), "finding", warning)
+		cmp.Or(o.logger, slog.Default()).WarnContext(ctx, "outbox needs attention", "engine", o.engine().Dialect.Name(), "finding", warning)
 	}
 }
 
@@ -119,7 +119,7 @@ func (o *Outbox) Warnings(in dialect.Inspection) []string {
 
 // versions returns the oldest schema this program runs on and the newest it knows.
 func (o *Outbox) versions() (needed, newest int) {
-	for _, step := range o.engine.Store.Steps() {
+	for _, step := range o.engine().Store.Steps() {
 		newest = step.Version
 		if !step.Optional {
 			needed = step.Version
@@ -130,7 +130,7 @@ func (o *Outbox) versions() (needed, newest int) {
 
 // Inspect reports the state of the server and the schema.
 func (o *Outbox) Inspect(ctx context.Context) (dialect.Inspection, error) {
-	in, err := o.engine.Store.Inspect(ctx, o.db)
+	in, err := o.engine().Store.Inspect(ctx, o.db)
 	if err == nil {
 		o.noteMove(ctx, &in)
 	}
@@ -144,7 +144,7 @@ func (o *Outbox) noteMove(ctx context.Context, in *dialect.Inspection) {
 	if in.Version == 0 {
 		return
 	}
-	lanes, _ := o.engine.ViewLanes(ctx, o.db)
+	lanes, _ := o.engine().ViewLanes(ctx, o.db)
 	for _, lane := range lanes {
 		if lane.Left < 365*24*time.Hour {
 			continue // only a move holds a lane this long; the owner alone could be a relay's name
@@ -166,8 +166,8 @@ func (o *Outbox) noteMove(ctx context.Context, in *dialect.Inspection) {
 // If the engine stores no id, the error matches [errors.ErrUnsupported].
 func (o *Outbox) NewIdentity(ctx context.Context) error {
 	const op = "new identity"
-	if o.engine.Identifier == nil {
-		return fmt.Errorf("%s: %s stores no id: %w", op, o.engine.Dialect.Name(), errors.ErrUnsupported)
+	if o.engine().Identifier == nil {
+		return fmt.Errorf("%s: %s stores no id: %w", op, o.engine().Dialect.Name(), errors.ErrUnsupported)
 	}
 	in, err := o.Inspect(ctx)
 	if err != nil {
@@ -179,5 +179,5 @@ func (o *Outbox) NewIdentity(ctx context.Context) error {
 	if in.Identity == "" {
 		return fmt.Errorf("%s: %w: the outbox has no id yet: run `outbox migrate%s` or call Migrate", op, ErrNotReady, shell.Selector(o.tables))
 	}
-	return o.wrap(op, o.engine.Identifier.SetID(ctx, o.db, uuid.New()))
+	return o.wrap(op, o.engine().Identifier.SetID(ctx, o.db, uuid.New()))
 }

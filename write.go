@@ -56,7 +56,7 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 			return ids, nil
 		}
 	}
-	if err := o.engine.Store.Insert(ctx, tx, records); err != nil {
+	if err := o.engine().Store.Insert(ctx, tx, records); err != nil {
 		return nil, o.wrap("enqueue", err)
 	}
 	return ids, nil
@@ -66,7 +66,7 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 // f fails or panics, it rolls back. A commit error has class [dialect.OutcomeUnknown]
 // if the commit may have taken effect. f must leave commit and rollback to InTx.
 func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx context.Context, tx *sql.Tx) error) error {
-	tx, end, err := dialect.Begin(ctx, o.engine.Dialect, o.db, opts)
+	tx, end, err := dialect.Begin(ctx, o.engine().Dialect, o.db, opts)
 	if err != nil {
 		return o.wrap("begin", err)
 	}
@@ -79,7 +79,7 @@ func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx conte
 	}
 	if err := end.Commit(); errors.Is(err, sql.ErrTxDone) {
 		// No commit was sent, so the outcome is known even if ctx has ended.
-		return &Error{Op: "commit", Engine: o.engine.Dialect.Name(), Class: dialect.Other, Err: err}
+		return &Error{Op: "commit", Engine: o.engine().Dialect.Name(), Class: dialect.Other, Err: err}
 	} else if err != nil {
 		return o.wrap("commit", err)
 	}
@@ -100,7 +100,7 @@ func (o *Outbox) Cancel(ctx context.Context, tx Tx, id uuid.UUID) (bool, error) 
 	case id == uuid.Nil:
 		return false, fmt.Errorf("cancel: %w", &InvalidError{Field: "id", Reason: "is the zero UUID: pass the id that Enqueue returned"})
 	}
-	canceled, err := o.engine.Cancel(ctx, sqltx.Unwrap(tx), id)
+	canceled, err := o.engine().Cancel(ctx, sqltx.Unwrap(tx), id)
 	return canceled && err == nil, o.wrap("cancel", err)
 }
 

@@ -67,7 +67,6 @@ import (
 	"log/slog"
 	"math"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -77,6 +76,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/seat"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/trail"
@@ -306,9 +306,6 @@ func workersFor(calls int) int {
 	return workers
 }
 
-// running maps each outbox to the name of the consumer that runs on it in this process.
-var running sync.Map
-
 // Run receives and handles messages until ctx ends. Then it lets running handlers finish within
 // relay.Config.Grace, and returns nil. It returns an error only at the start, for example if
 // the database is not ready. It logs later failures and goes on.
@@ -320,11 +317,11 @@ func (c *Consumer) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("consumer: %w", err)
 	}
-	other, _ := running.LoadOrStore(c.outbox, c.cfg.Name)
-	if other != c.cfg.Name {
-		return fmt.Errorf("consumer: %w: %q runs on the same outbox, so each would get only some messages: give each its own outbox", outbox.ErrInvalid, other)
+	leave, err := seat.Take(c.outbox, c.cfg.Name)
+	if err != nil {
+		return fmt.Errorf("consumer: %w: %w", outbox.ErrInvalid, err)
 	}
-	defer running.Delete(c.outbox)
+	defer leave()
 	defer c.receipts.flush(ctx)
 	c.start(ctx)
 	c.relay.Store(r)
