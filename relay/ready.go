@@ -12,12 +12,14 @@ import (
 	"github.com/outbox-suite/outbox/internal/readiness"
 )
 
-// health is what [Relay.Ready] judges.
+// progressHolder holds the relay's progress. A shop replaces that with its member's.
+type progressHolder = readiness.Holder
+
+// health is what [Relay.Ready] judges, besides the progress.
 type health struct {
 	running, polled atomic.Bool
 	login           readiness.Login
 	database        readiness.Database
-	progress        *readiness.Progress
 	routed          bool          // the publisher has several destinations
 	asked           chan struct{} // closed by the first call of Ready
 	ask             sync.Once
@@ -53,7 +55,7 @@ func (r *Relay) Ready(ctx context.Context) error {
 	if err := h.database.Check(ctx, r.outbox); err != nil {
 		return err
 	}
-	return h.progress.Err()
+	return readiness.Of(r).Err()
 }
 
 // longestCall returns the longest timeout that is set for a call of p, or 0.
@@ -82,7 +84,7 @@ func (r *Relay) watchBacklog(ctx context.Context) {
 	var heads readiness.Heads
 	for backoff.Sleep(ctx, readiness.LookEvery) {
 		if b, err := heads.Look(ctx, r.outbox); err == nil { // the check and the polls report errors
-			r.health.progress.Saw(b)
+			readiness.Of(r).Saw(b)
 		}
 	}
 }
@@ -90,7 +92,7 @@ func (r *Relay) watchBacklog(ctx context.Context) {
 // noteHealth records what an event means for Ready.
 func (r *Relay) noteHealth(e Event) {
 	h := &r.health
-	noteProgress(h.progress, e)
+	noteProgress(readiness.Of(r), e)
 	switch e := e.(type) {
 	case Started:
 		h.running.Store(true)
@@ -111,7 +113,7 @@ func (r *Relay) noteHealth(e Event) {
 }
 
 // noteProgress records an event in p.
-func noteProgress(p *readiness.Progress, event any) {
+func noteProgress(p *readiness.Progress, event Event) {
 	switch e := event.(type) {
 	case Polled:
 		p.Succeeded("poll")
@@ -144,5 +146,3 @@ func noteProgress(p *readiness.Progress, event any) {
 		}
 	}
 }
-
-func init() { readiness.Observe = noteProgress } //nolint:gochecknoinits // it shares the function without exporting it

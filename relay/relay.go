@@ -29,6 +29,7 @@ import (
 // Relay delivers the messages of one outbox. It is safe for concurrent use;
 // Run is called once.
 type Relay struct {
+	progressHolder
 	outbox     *outbox.Outbox
 	db         *sql.DB
 	engine     *engine.Engine
@@ -124,7 +125,8 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 		r.floors.SearchEvery = time.Second // handlers leave far fewer dead rows a second than a broker does
 	}
 	r.named = names || r.onlyHandles || cfg.Destination != ""
-	r.health = health{progress: progress, routed: names, asked: make(chan struct{})}
+	readiness.Give(r, progress)
+	r.health = health{routed: names, asked: make(chan struct{})}
 	if _, probes := As[Prober](p); !probes {
 		r.health.login.Confirm()
 	}

@@ -17,12 +17,14 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/readiness"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 // Member is one outbox of a running shop. It is safe for concurrent use.
 type Member struct {
+	progressHolder
 	name, schema string
 	server       *server
 	source       *source
@@ -52,6 +54,9 @@ type Member struct {
 	again      bool // work was reported during the delivery
 	upkeep
 }
+
+// progressHolder holds the progress of all of a member's relays, for the command's /readyz. It is set before Entry.Attach is called.
+type progressHolder = readiness.Holder
 
 // binding is an outbox with its relay.
 type binding struct {
@@ -160,6 +165,7 @@ func (m *Member) live(ctx context.Context) {
 	m.cfg, err = m.source.relayFor(m.schema)
 	if err == nil {
 		m.cfg.Observer = relay.ObserverFunc(m.observe)
+		readiness.Give(m, readiness.NewProgress(m.source.Dialect.Classify, m.cfg.Lease, m.cfg.PollMax, m.cfg.PublishTimeout))
 		b, err = m.bind(m.source.Lanes)
 	}
 	if err != nil { // the pattern matched a schema whose name cannot be used
@@ -205,7 +211,11 @@ func (m *Member) bind(lanes int) (*binding, error) {
 		return nil, err
 	}
 	r, err := relay.New(o, m.source.Publisher, m.cfg)
-	return &binding{o, r}, err
+	if err != nil {
+		return nil, err
+	}
+	readiness.Give(r, readiness.Of(m))
+	return &binding{o, r}, nil
 }
 
 // observe marks the chores that a relay's event makes necessary, and passes the event on.

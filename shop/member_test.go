@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/readiness"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
@@ -135,5 +136,29 @@ func TestJobDoesNotWaitForItsOwnConnection(t *testing.T) {
 		}
 		s.Wake("") // the next sweep starts the other chores
 		time.Sleep(100 * time.Millisecond)
+	})
+}
+
+// The command's /readyz reads the member's progress, also after the member has replaced its relay.
+func TestRelaysAndSweepsReportToTheirMember(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := runOne(t, Config{})
+		time.Sleep(time.Minute)
+		m := s.member("a")
+		progress := readiness.Of(m)
+		progress.Failed("poll", errLocked)
+		time.Sleep(time.Minute)
+		progress.Failed("poll", errLocked)
+		if progress.Err() == nil {
+			t.Fatal("polls have failed for a minute, but the member is ready")
+		}
+		m.server.woken.ring()
+		time.Sleep(time.Second)
+		if err := progress.Err(); err != nil {
+			t.Errorf("after a sweep: %v", err)
+		}
+		if next, err := m.bind(3); err != nil || readiness.Of(next.relay) != progress {
+			t.Errorf("the member's next relay has another progress (%v)", err)
+		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/readiness"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -247,6 +248,7 @@ func (w *sweeper) look(ctx context.Context, group []*Member) error {
 					m.nudge()
 				})
 			} else {
+				readiness.Of(m).Succeeded("poll")
 				m.observer.Observe(polled)
 			}
 		}

@@ -6,6 +6,7 @@
 //	database.go     what is wrong with the database
 //	login.go        whether the publisher has logged in
 //	progress.go     whether statements succeed and messages move
+//	holder.go       who owns that progress
 //	backlog.go      whether the lanes' first messages change
 //	relay/ready.go  how these decide /readyz
 package readiness
@@ -29,10 +30,6 @@ const (
 	// standsFor is how long a backlog may stand still.
 	standsFor = time.Minute
 )
-
-// Observe records a relay.Event in p. Package relay sets it, because this package cannot import the events.
-// It serves the command, which sees only the events of a shop's relays.
-var Observe func(p *Progress, event any)
 
 // Progress tracks whether a relay's statements succeed and its messages move. It is safe for concurrent use.
 type Progress struct {

@@ -35,7 +35,6 @@ type memberView struct {
 // Observe implements [relay.Observer].
 func (v *memberView) Observe(e relay.Event) {
 	v.pulse.Observe(e)
-	readiness.Observe(v.progress, e)
 	if settled, ok := e.(relay.Settled); ok && settled.Published > 0 {
 		v.login.Confirm()
 	}
@@ -124,10 +123,7 @@ func (r *shopFleet) unready(ctx context.Context, name string) (problem string) {
 
 // attach gives an outbox its metrics, spans, probes and tail, until ctx ends.
 func (r *shopFleet) attach(ctx context.Context, m *shop.Member, flags *relayflags.Flags, server database.Server, publish string, login *readiness.Login) relay.Observer {
-	view := &memberView{
-		pulse: newPulse(flags.Relay), login: login, registry: prometheus.NewRegistry(),
-		progress: readiness.NewProgress(server.Engine.Dialect().Classify, flags.Relay.Lease, flags.Relay.PollMax, flags.Relay.PublishTimeout),
-	}
+	view := &memberView{pulse: newPulse(flags.Relay), progress: readiness.Of(m), login: login, registry: prometheus.NewRegistry()}
 	var gauges *tailGauges
 	if flags.Tail {
 		gauges = new(tailGauges)

@@ -1,4 +1,4 @@
-package readiness_test
+package relay_test
 
 import (
 	"cmp"
@@ -59,7 +59,7 @@ func TestFailingSteps(t *testing.T) {
 				p := readiness.NewProgress(classify, 0, 0, 0)
 				for _, e := range test.events {
 					if e != nil {
-						readiness.Observe(p, e)
+						relay.NoteProgress(p, e)
 					}
 					time.Sleep(20 * time.Second)
 				}
@@ -77,7 +77,7 @@ func TestStepFailsSlowly(t *testing.T) {
 		const lease = 5 * time.Minute
 		p := readiness.NewProgress(nil, lease, 0, 0)
 		for range 3 {
-			readiness.Observe(p, relay.Erred{Op: "read ready"})
+			relay.NoteProgress(p, relay.Erred{Op: "read ready"})
 			time.Sleep(lease)
 		}
 		if got := problem(p); !strings.Contains(got, "failed to read ready for 15m") {
@@ -131,7 +131,7 @@ func TestReadyNoticesStandstill(t *testing.T) {
 						t.Fatal(err)
 					}
 					for _, e := range test.events {
-						readiness.Observe(p, e)
+						relay.NoteProgress(p, e)
 					}
 					for range 2 + i/3 {
 						time.Sleep(readiness.LookEvery)
@@ -143,7 +143,7 @@ func TestReadyNoticesStandstill(t *testing.T) {
 					}
 				}
 				want(test.want)
-				readiness.Observe(p, relay.Settled{Published: 1})
+				relay.NoteProgress(p, relay.Settled{Published: 1})
 				want("")
 			})
 		})
