@@ -2,13 +2,9 @@ package file
 
 import (
 	"os"
-	"syscall"
-	"unsafe"
+
+	"golang.org/x/sys/windows"
 )
-
-var lockFileEx = syscall.NewLazyDLL("kernel32.dll").NewProc("LockFileEx")
-
-const lockExclusive = 2 // LOCKFILE_EXCLUSIVE_LOCK
 
 // lockFile waits for an exclusive lock on f. Closing f or ending the process releases it.
 //
@@ -19,13 +15,11 @@ func lockFile(f *os.File) error {
 		return err
 	}
 	controlErr := conn.Control(func(handle uintptr) {
-		at := syscall.Overlapped{Offset: 0, OffsetHigh: 1 << 30}
-		if ok, _, callErr := lockFileEx.Call(handle, lockExclusive, 0, 1, 0, uintptr(unsafe.Pointer(&at))); ok == 0 {
-			err = os.NewSyscallError("LockFileEx", callErr)
-		}
+		at := windows.Overlapped{OffsetHigh: 1 << 30}
+		err = windows.LockFileEx(windows.Handle(handle), windows.LOCKFILE_EXCLUSIVE_LOCK, 0, 1, 0, &at)
 	})
 	if err != nil {
-		return err
+		return os.NewSyscallError("LockFileEx", err)
 	}
 	return controlErr
 }
