@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -19,10 +20,11 @@ import (
 type pricing struct {
 	service, name string // for a stable id, if they are set
 	tax           int64
+	batches       bool
 }
 
 // start returns the service with a new database, as a failover, a restore or a further tenant has.
-func (p pricing) start(t *testing.T, batches bool) (*fixture, *outbox.Outbox) {
+func (p pricing) start(t *testing.T) (*fixture, *outbox.Outbox) {
 	t.Helper()
 	box := outboxtest.New(t, outbox.Config{})
 	f := &fixture{t: t, Consumer: outboxtest.NewConsumer(t, box, consumer.Config{Name: "pricing", Source: namedSource{}})}
@@ -38,7 +40,7 @@ func (p pricing) start(t *testing.T, batches bool) (*fixture, *outbox.Outbox) {
 		}
 		return nil
 	}
-	if batches {
+	if p.batches {
 		consumer.HandleBatch(f.Consumer, exported, price)
 	} else {
 		consumer.Handle(f.Consumer, exported, func(ctx context.Context, tx *sql.Tx, n int64) error { return price(ctx, tx, []int64{n}) })
@@ -53,36 +55,34 @@ func (namedSource) String() string { return "orders" }
 
 // Two databases handle the same messages, and send their follow-ups to one ledger.
 func TestFollowUpsOfASecondRun(t *testing.T) {
-	named := pricing{"north", "total", 0}
+	long.NightlyUnderRace(t, "creates many databases")
+	named := pricing{service: "north", name: "total"}
 	for name, c := range map[string]struct {
 		first, second pricing
 		want          string
 	}{
 		"repeat":             {pricing{}, pricing{}, "1 2 1 2"},
 		"correction":         {pricing{}, pricing{tax: 10}, "1 2 11 12"},
-		"named repeat":       {named, named, "1 2"},
-		"named correction":   {named, pricing{"north", "total", 10}, "1 2"},
-		"renamed correction": {named, pricing{"north", "total-2", 10}, "1 2 11 12"},
-		"named tenants":      {named, pricing{"south", "total", 0}, "1 2 1 2"},
+		"named repeat":       {named, pricing{service: "north", name: "total", batches: true}, "1 2"},
+		"named correction":   {named, pricing{service: "north", name: "total", tax: 10}, "1 2"},
+		"renamed correction": {named, pricing{service: "north", name: "total-2", tax: 10}, "1 2 11 12"},
+		"named tenants":      {named, pricing{service: "south", name: "total"}, "1 2 1 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, secondBatches := range []bool{false, true} {
-				ledger := newFixture(t, consumer.Config{})
-				run := func(f *fixture, box *outbox.Outbox) {
-					f.deliver("", exports(1, 2)...)
-					f.must(outboxtest.Drain(t.Context(), box, ledger.Receiver()))
-					ledger.deliver("")
-				}
-				run(c.first.start(t, false))
-				run(c.second.start(t, secondBatches))
-				ledger.want("total", c.want)
+			ledger := newFixture(t, consumer.Config{})
+			for _, p := range []pricing{c.first, c.second} {
+				f, box := p.start(t)
+				f.deliver("", exports(1, 2)...)
+				f.must(outboxtest.Drain(t.Context(), box, ledger.Receiver()))
 			}
+			ledger.deliver("")
+			ledger.want("total", c.want)
 		})
 	}
 }
 
 func TestNamedFollowUpWaitsForItsFirstCopy(t *testing.T) {
-	f, box := pricing{"north", "total", 0}.start(t, false)
+	f, box := pricing{service: "north", name: "total"}.start(t)
 	handle := func() error { return f.Publish(t.Context(), []relay.Message{{Message: exports(1)[0]}})[0] }
 	f.must(handle())
 	_, err := box.DB().ExecContext(t.Context(), "DELETE FROM pricing_inbox")

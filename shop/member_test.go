@@ -139,6 +139,11 @@ func TestJobDoesNotWaitForItsOwnConnection(t *testing.T) {
 	})
 }
 
+// idleWatch finds no work.
+type idleWatch struct{ dialect.Watch }
+
+func (idleWatch) Look(context.Context, []dialect.Tables) ([]int, error) { return nil, nil }
+
 // The command's /readyz reads the member's progress, also after the member has replaced its relay.
 func TestRelaysAndSweepsReportToTheirMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
@@ -152,8 +157,10 @@ func TestRelaysAndSweepsReportToTheirMember(t *testing.T) {
 		if progress.Err() == nil {
 			t.Fatal("polls have failed for a minute, but the member is ready")
 		}
-		m.server.woken.ring()
-		time.Sleep(time.Second)
+		w := sweeper{server: m.server, watch: idleWatch{}}
+		if err := w.look(t.Context(), []*Member{m}); err != nil {
+			t.Fatal(err)
+		}
 		if err := progress.Err(); err != nil {
 			t.Errorf("after a sweep: %v", err)
 		}
