@@ -10,8 +10,6 @@ type fault struct {
 }
 
 var faults = []fault{
-	{"0.4.0", "grants", "replay --topic codes", "its undo sends a scheduled message at once, and its grants allow no other undo"},
-	{"0.4.0", "mysql/.*/gorm", "migrate: settings left", "Migrate leaves two user variables in a session"},
 	{"0.5.0", "mysql/.*/gorm", "migrate: settings left", "Migrate leaves two user variables in a session"},
 	{"0.5.0", "grants", "--limit", "it refuses a second or a needless --limit"},
 	{"0.5.0", "mysql", "locks left", "it leaves a named lock on each session of the service's pool"},
