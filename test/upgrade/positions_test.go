@@ -47,6 +47,9 @@ func TestPositions(t *testing.T) {
 				long.Nightly(t, "builds an older release")
 			}
 			released := releases.Build(t, release.Checkout(t), "./cmd/outbox")
+			if release.AtLeast("0.6.0") {
+				testDecisions(t, released, current)
+			}
 			for name, start := range map[string]func(*testing.T) broker{"Kafka": startKafka, "NATS": startNATS, "Redis": startRedis} {
 				t.Run(name+"/upgrade and rollback", func(t *testing.T) {
 					t.Parallel()
@@ -168,19 +171,30 @@ func (c *consumer) lose(program string) {
 func (c *consumer) receive(program string, want ...string) {
 	c.t.Helper()
 	last := want[len(want)-1]
-	c.run(program, fmt.Sprintf(`{"topic":"orders","key":"k","type":%q}`, last), "enqueue", "--dsn", c.producer, "--prefix", "outbox")
-	c.run(program, "", "relay", "--dsn", c.producer, "--prefix", "outbox", "--until-empty", "--lease", "1h", "--publish-timeout", "1h", "--publish", c.publish)
-	c.sent++
-
-	receiver := c.command(program, "receive", "--from", c.from)
-	must(c.t, receiver.Start())
-	c.t.Cleanup(func() { _ = receiver.Wait() }) // after a failure
-	await.True(c.t, "the message "+last, func() bool { return slices.Contains(c.stored(), last) && c.acknowledged(c.sent) })
-	must(c.t, receiver.Process.Signal(os.Interrupt))
-	must(c.t, receiver.Wait())
+	c.send(program, last)
+	c.receiveUntil(program, "the message "+last, func() bool { return slices.Contains(c.stored(), last) && c.acknowledged(c.sent) })
 	if got := c.stored(); !slices.Equal(got, want) {
 		c.t.Fatalf("the consumer has the messages %q, want %q", got, want)
 	}
+}
+
+// send publishes a message with the program.
+func (c *consumer) send(program, messageType string) {
+	c.t.Helper()
+	c.run(program, fmt.Sprintf(`{"topic":"orders","key":"k","type":%q}`, messageType), "enqueue", "--dsn", c.producer, "--prefix", "outbox")
+	c.run(program, "", "relay", "--dsn", c.producer, "--prefix", "outbox", "--until-empty", "--lease", "1h", "--publish-timeout", "1h", "--publish", c.publish)
+	c.sent++
+}
+
+// receiveUntil runs the program's receiver until done reports true.
+func (c *consumer) receiveUntil(program, what string, done func() bool) {
+	c.t.Helper()
+	receiver := c.command(program, "receive", "--from", c.from)
+	must(c.t, receiver.Start())
+	c.t.Cleanup(func() { _ = receiver.Wait() }) // after a failure
+	await.True(c.t, what, done)
+	must(c.t, receiver.Process.Signal(os.Interrupt))
+	must(c.t, receiver.Wait())
 }
 
 // stored returns the types of the consumer's messages, in order.

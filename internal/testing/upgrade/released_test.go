@@ -44,10 +44,11 @@ func (p program) refuses(t *testing.T, input, why string, args ...string) {
 }
 
 // relay starts a relay that publishes to url until stop.
-func (p program) relay(t *testing.T, url string) (stop func()) {
+func (p program) relay(t *testing.T, url string, flags ...string) (stop func()) {
 	t.Helper()
 	var log bytes.Buffer
 	cmd := p.command(t, "relay", "--breaker-max", "1s", "--publish", url+"#allow=127.0.0.1")
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Stderr = &log
 	must(t, cmd.Start())
 	var running sync.WaitGroup

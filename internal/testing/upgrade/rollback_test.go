@@ -31,7 +31,7 @@ import (
 
 // TestRollback runs each released program beside the current one while each later step is
 // applied, restarts it on that schema, and finally leaves it to work alone among pauses,
-// paces, and shelved and expired messages. It also opens the moves and marks that the release has stored.
+// paces, and shelved and expired messages. It also opens the moves, marks and expiries that the release has stored.
 func TestRollback(t *testing.T) {
 	long.Slow(t, "builds released programs")
 	for _, release := range releases.All() {
@@ -52,6 +52,9 @@ func TestRollback(t *testing.T) {
 			}
 			if release.AtLeast("0.5.0") {
 				t.Run("marks", func(t *testing.T) { testMarks(t, source, path) })
+			}
+			if release.AtLeast("0.6.0") {
+				t.Run("expiries", func(t *testing.T) { testExpiries(t, path) })
 			}
 		})
 	}
