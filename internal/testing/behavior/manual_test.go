@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/internal/testing/releases"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -22,8 +23,12 @@ func testManual(t *testing.T, versions []version) {
 	tree := versions[len(versions)-1]
 	manuals := make(map[version][][]string)
 	seen := make(map[string]bool) // a line that both manuals have counts for the older one
-	for _, release := range versions[:len(versions)-1] {
-		for _, args := range commandLines(t, release.source) {
+	for i, release := range versions[:len(versions)-1] {
+		lines := commandLines(t, release.source)
+		if i == 0 {
+			lines = append(lines, earlierLines(t)...)
+		}
+		for _, args := range lines {
 			line := strings.Join(args, " ")
 			if !seen[line] {
 				seen[line] = true
@@ -53,6 +58,20 @@ func testManual(t *testing.T, versions []version) {
 	}
 }
 
+// firstManual is the oldest release whose command lines the test keeps.
+const firstManual = "0.4.0"
+
+// earlierLines returns the command lines of the releases that are no longer compared. Users' scripts may still have them.
+func earlierLines(t *testing.T) (lines [][]string) {
+	t.Helper()
+	for _, r := range releases.All() {
+		if r.AtLeast(firstManual) && !slices.Contains(compared(), r) {
+			lines = append(lines, commandLines(t, r.Checkout(t))...)
+		}
+	}
+	return lines
+}
+
 const (
 	exitUsage = 2
 	localDSN  = "sqlite:outbox.db"
@@ -71,6 +90,8 @@ func manualFolder(t *testing.T, v version) fs.FS {
 	shop := `outboxes: {orders: {dsn: "` + localDSN + `", publish: "discard:"}}`
 	must(t, os.WriteFile(filepath.Join(dir, "shop.yaml"), []byte(shop), 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, "payload.json"), []byte("1"), 0o600))
+	edit := `{"id":"` + deadID + `","data":1}`
+	must(t, os.WriteFile(filepath.Join(dir, "edits.json"), []byte(edit), 0o600))
 	return os.DirFS(dir)
 }
 
@@ -104,19 +125,29 @@ var (
 // commandLines returns the confined arguments of each call in the README and the docs below source.
 func commandLines(t *testing.T, source string) (lines [][]string) {
 	t.Helper()
-	for _, pattern := range []string{"README.md", "docs/*.md", "docs/*/*.md"} {
-		pages, err := filepath.Glob(filepath.Join(source, pattern))
+	for _, page := range pages(t, source) {
+		text, err := os.ReadFile(page)
 		must(t, err)
-		for _, page := range pages {
-			text, err := os.ReadFile(page)
-			must(t, err)
-			joined := strings.ReplaceAll(string(text), "\\\n", " ")
-			for _, match := range commandLine.FindAllStringSubmatch(joined, -1) {
-				lines = append(lines, confine(split(match[1])))
-			}
+		joined := strings.ReplaceAll(string(text), "\\\n", " ")
+		for _, match := range commandLine.FindAllStringSubmatch(joined, -1) {
+			lines = append(lines, confine(split(match[1])))
 		}
 	}
 	return lines
+}
+
+// pages returns the paths of the README and of the manual's pages, in folders of any depth.
+func pages(t *testing.T, source string) []string {
+	t.Helper()
+	paths := []string{filepath.Join(source, "README.md")}
+	err := filepath.WalkDir(filepath.Join(source, "docs"), func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".md" {
+			paths = append(paths, path)
+		}
+		return err
+	})
+	must(t, err)
+	return paths
 }
 
 // placeholders holds a value for each word that the manual leaves to its reader.
@@ -147,10 +178,10 @@ func split(line string) (args []string) {
 
 var (
 	// offline lists the commands that end by themselves, and reach nothing but the outboxes of --dsn or --config.
-	offline = strings.Fields(`audit config discard enqueue erase expire find health help migrate pace parked pause
-		positions purge replay requeue reread resume schema show skip status version`)
+	offline = strings.Fields(`audit config discard edit enqueue erase expire find health help migrate pace parked pause
+		positions purge replay requeue reread resume schema show skip status undo version`)
 	// local holds the test's own value for each flag that names a database or a file.
-	local = map[string]string{"dsn": localDSN, "config": "shop.yaml", "outbox": "orders", "payload-file": "payload.json"}
+	local = map[string]string{"dsn": localDSN, "config": "shop.yaml", "outbox": "orders", "payload-file": "payload.json", "file": "edits.json"}
 	// elsewhere matches a URL, a MySQL DSN or a path outside the folder.
 	elsewhere = regexp.MustCompile(`://|@|^[/~]|\.\./`)
 )
