@@ -38,7 +38,10 @@ func TestSameAsReleased(t *testing.T) {
 		t.Run(e.name, func(t *testing.T) {
 			t.Parallel()
 			for _, server := range containers.Servers(t, e.name) {
-				t.Run(server.Version, func(t *testing.T) { e.testServices(t, server.DSN, versions) })
+				t.Run(server.Version, func(t *testing.T) {
+					e.testServices(t, server.DSN, versions)
+					t.Run("incidents", func(t *testing.T) { e.testIncidents(t, server.DSN, versions) })
+				})
 			}
 		})
 	}

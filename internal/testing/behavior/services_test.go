@@ -30,9 +30,9 @@ func (e engine) testServices(t *testing.T, server string, versions []version) {
 			compare(t, versions, func(v version) facts {
 				s := e.site(t, server)
 				found := facts{}
-				s.serve(found, v, library, "migrate", "")
+				s.as().serve(t, found, v, library, "migrate")
 				for _, service := range services {
-					s.serve(found, v, library, service.name, "")
+					s.as().serve(t, found, v, library, service.name)
 				}
 				return found
 			})
@@ -49,7 +49,8 @@ func (e engine) testServices(t *testing.T, server string, versions []version) {
 				s.install(release)
 				found := s.operate(v)
 				for _, service := range services {
-					s.serve(found, v, "sql", service.name, service.roles)
+					user := s.as(strings.Fields(service.roles)...)
+					user.serve(t, found, v, "sql", service.name)
 				}
 				return found
 			})
@@ -58,11 +59,11 @@ func (e engine) testServices(t *testing.T, server string, versions []version) {
 }
 
 // serve runs a service, and adds what it reports to found.
-func (s *site) serve(found facts, v version, library, service, roles string) {
-	s.t.Helper()
-	r := s.as(strings.Fields(roles)...).run(s.t, v.services, library, service)
+func (c call) serve(t *testing.T, found facts, v version, library, service string) {
+	t.Helper()
+	r := c.run(t, v.services, library, service)
 	if r.code != 0 {
-		s.t.Fatalf("the service %s fails with %s\n%s%s", service, v.name, r.stdout, r.stderr)
+		t.Fatalf("the service %s fails with %s\n%s%s", service, v.name, r.stdout, r.stderr)
 	}
 	for line := range strings.Lines(r.stdout) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ": ")

@@ -82,6 +82,15 @@ func (s *site) exec(db *sql.DB, script string) {
 	must(s.t, err)
 }
 
+// migrate creates outboxes with a version's command.
+func (s *site) migrate(v version, prefixes ...string) {
+	s.t.Helper()
+	owner := call{env: []string{"OUTBOX_DSN=" + s.dsn}}
+	for _, prefix := range prefixes {
+		owner.ok(s.t, v.command, "migrate", "--prefix", prefix)
+	}
+}
+
 // install creates the tables with a release's command, and applies the grants that it prints.
 // Roles belong to the whole server, so their names begin with the database's.
 func (s *site) install(release version) {
@@ -92,7 +101,7 @@ func (s *site) install(release version) {
 	}
 	owner := call{env: []string{"OUTBOX_DSN=" + s.dsn}}
 	for _, prefix := range []string{"outbox", "billing"} {
-		owner.ok(s.t, release.command, "migrate", "--prefix", prefix)
+		s.migrate(release, prefix)
 		grants := owner.ok(s.t, release.command, "schema", "--engine", s.name, "--grants", "--prefix", prefix)
 		s.exec(s.db, strings.ReplaceAll(grants, "TO outbox_", "TO "+s.database+"_"))
 	}

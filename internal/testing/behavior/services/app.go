@@ -61,7 +61,7 @@ func (a *app) openPostgres(ctx context.Context, library, dsn string) {
 	cfg := must(pgxpool.ParseConfig(dsn))
 	cfg.MaxConns = poolSize
 	cfg.ConnConfig.TLSConfig = nil
-	cfg.ConnConfig.DialFunc = a.wire.dialer(postgresStatements)
+	cfg.ConnConfig.DialFunc = a.wire.dialer(a.wire.countPostgres)
 	if library == "pgxpool" {
 		a.pgx = must(pgxpool.NewWithConfig(ctx, cfg))
 		a.db = stdlib.OpenDBFromPool(a.pgx)
@@ -76,7 +76,7 @@ func (a *app) openMySQL(dsn string) {
 	cfg := must(mysqldriver.ParseDSN("tcp(" + u.Host + ")" + u.Path + "?parseTime=true"))
 	cfg.User = u.User.Username()
 	cfg.Passwd, _ = u.User.Password()
-	cfg.DialFunc = a.wire.dialer(mysqlStatements)
+	cfg.DialFunc = a.wire.dialer(a.wire.countMySQL)
 	a.db = sql.OpenDB(must(mysqldriver.NewConnector(cfg)))
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -22,29 +21,8 @@ var (
 	credited = outbox.Event[Entry]{Topic: "credits", Type: "credited"}
 )
 
-// A queue is a source of plain messages, whose topic is their type. It delivers each twice.
-type queue struct {
-	deliveries []receive.Delivery
-	stored     chan struct{}
-}
-
-func (q *queue) add(messageType string, e Entry) {
-	q.deliveries = append(q.deliveries, receive.Delivery{ID: fmt.Sprint(e), Topic: messageType, Key: e.Account, Body: must(json.Marshal(e))})
-}
-
-func (*queue) String() string { return "queue" }
-
-func (q *queue) Receive(ctx context.Context, sink receive.Sink) error {
-	sink.Waiting(-1)
-	for range 2 {
-		if err := sink.Store(ctx, q.deliveries); err != nil {
-			return err
-		}
-	}
-	close(q.stored)
-	<-ctx.Done()
-	return ctx.Err()
-}
+// eager makes a consumer notice new messages soon.
+var eager = relay.Config{PollMax: 50 * time.Millisecond, Lease: never}
 
 // billing is a consumer with several handlers.
 func billing(ctx context.Context, a *app) {
@@ -59,7 +37,7 @@ func billing(ctx context.Context, a *app) {
 		Name: "billing", Source: q,
 		Receive:  receive.Config{Plain: true},
 		Handlers: consumer.Settings{Timeout: never, RetryMin: time.Millisecond},
-		Relay:    relay.Config{PollMax: 50 * time.Millisecond, Lease: never},
+		Relay:    eager,
 	}))
 	c.Ignore("viewed")
 	a.handle(c, paid, func(_ context.Context, tx transaction, e Entry) error {
@@ -91,6 +69,13 @@ func billing(ctx context.Context, a *app) {
 	report("entries behind a dead message", a.entries(ctx, "fay"))
 	report("follow-up events", must(a.box.Stats(ctx)).Ready)
 	reportWaiting(ctx, c.Outbox())
+}
+
+// resetBilling makes the stopped consumer billing forget all its messages.
+func (a *app) resetBilling(ctx context.Context) {
+	for _, table := range []string{"billing", "billing_parked", "billing_done", "billing_inbox"} {
+		must(a.db.ExecContext(ctx, "DELETE FROM "+table))
+	}
 }
 
 // jobs enqueues work for itself, and handles it.

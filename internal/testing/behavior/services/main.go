@@ -24,6 +24,9 @@ var services = map[string]func(context.Context, *app){
 	"jobs":     jobs,
 	"inbox":    deduplicate,
 	"sloppy":   sloppy,
+	"chain":    chain,
+	"outage":   outage,
+	"prepared": prepared,
 }
 
 // never is a timeout or a lease that does not end during a test.

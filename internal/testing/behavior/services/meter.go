@@ -18,17 +18,18 @@ var oneByOne = relay.Config{
 
 // A meter counts the statements of messages that follow one another.
 type meter struct {
-	wire   *wire
-	counts []int64
-	full   chan struct{}
+	wire              *wire
+	statements, texts []int64 // the wire's counts at each tick
+	full              chan struct{}
 }
 
 func (a *app) meter() *meter { return &meter{wire: &a.wire, full: make(chan struct{})} }
 
 // tick is called once for each message, always at the same point.
 func (m *meter) tick() {
-	m.counts = append(m.counts, m.wire.statements.Load())
-	if len(m.counts) == series {
+	m.statements = append(m.statements, m.wire.statements.Load())
+	m.texts = append(m.texts, m.wire.texts.Load())
+	if len(m.statements) == series {
 		close(m.full)
 	}
 }
@@ -40,11 +41,16 @@ func (m *meter) run(ctx context.Context, run func(context.Context) error) {
 	stop()
 }
 
-// report reports the fewest statements between two ticks. That leaves out the start, heartbeats and pings.
 func (m *meter) report() {
-	var costs []int64
-	for i := 1; i < len(m.counts); i++ {
-		costs = append(costs, m.counts[i]-m.counts[i-1])
+	report("statements per message", smallestStep(m.statements))
+	report("new statement texts per message", smallestStep(m.texts))
+}
+
+// smallestStep returns the least that a count has grown between two ticks. That leaves out the start, heartbeats and pings.
+func smallestStep(counts []int64) int64 {
+	var steps []int64
+	for i := 1; i < len(counts); i++ {
+		steps = append(steps, counts[i]-counts[i-1])
 	}
-	report("statements per message", slices.Min(costs))
+	return slices.Min(steps)
 }

@@ -35,7 +35,7 @@ func wrapWithoutUnwrap(ctx context.Context, a *app) {
 		a.handle(c, placed, func(_ context.Context, tx transaction, e Entry) error { return tx.save(e) })
 		c.Ignore(credited.Type)
 		check(deferRollback(ctx, a, Entry{"ida", n}))
-		r := must(relay.New(a.box, logged{c}, relay.Config{UntilEmpty: true, Lease: never, PublishTimeout: never}))
+		r := must(relay.New(a.box, logged{c}, untilEmpty))
 		check(r.Run(ctx))
 	}
 	report("entries behind a wrapper", a.entries(ctx, "ida"))

@@ -1,0 +1,31 @@
+//go:build unix
+
+package behavior
+
+import (
+	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/long"
+)
+
+// testIncidents compares services in a rerun, in an outage and with a cache of statements. They need further tables,
+// or empty their own, so they run only as the owner, and each with one library.
+func (e engine) testIncidents(t *testing.T, server string, versions []version) {
+	if e.name == "mysql" {
+		long.Nightly(t, "creates many tables, which is slow on MySQL")
+	}
+	t.Parallel()
+	compare(t, versions, func(v version) facts {
+		home, other := e.site(t, server), e.site(t, server)
+		home.migrate(v, "outbox", "billing", "ledger")
+		other.migrate(v, "outbox", "billing")
+		owner := home.as()
+		owner.env = append(owner.env, "OTHER_TENANT_DSN="+other.dsn)
+
+		found := facts{}
+		owner.serve(t, found, v, "sql", "chain")
+		owner.serve(t, found, v, "sql", "outage")
+		owner.serve(t, found, v, "gorm", "prepared")
+		return found
+	})
+}
