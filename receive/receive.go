@@ -182,8 +182,7 @@ type Receiver struct {
 	room          int         // how many messages may be stored before the backlog is counted again
 	countAt       time.Time   // the earliest time for that count, after one has failed
 	uncountedAt   time.Time   // when such a failure was last logged
-	loggedFull    bool        // the last line about the limit says that the backlog has reached it
-	fullAt        time.Time   // when such a line was last logged
+	limitLog      limitLog    // decides when to log about MaxBacklog
 	warning       string      // the source's lasting fault; see [Sink.Warn]
 	progress      progress    // decides when a failure of the source ends
 	loggedAt      time.Time   // when a failure was last logged

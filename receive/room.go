@@ -41,27 +41,44 @@ func (r *Receiver) reserve(ctx context.Context, n int) error {
 	}
 	r.room = room - n
 	r.state.Full = room <= 0
-	r.logLimit(ctx)
 	if r.state.Full {
+		r.logFull(ctx)
 		return errFull
 	}
+	r.logRoom(ctx, room)
 	return nil
 }
 
-// logLimit logs that the backlog has reached its limit, or has left it. Behind a slow handler it does both all the
-// time, so there is at most one such pair of lines a minute. The caller holds the lock.
-func (r *Receiver) logLimit(ctx context.Context) {
-	switch {
-	case r.state.Full == r.loggedFull:
-	case !r.state.Full:
-		r.loggedFull = false
-		r.log.InfoContext(ctx, "backlog is below its limit again", "limit", r.cfg.MaxBacklog)
-	case time.Since(r.fullAt) >= logEvery:
-		r.loggedFull = true
-		r.fullAt = time.Now()
-		remedy := shell.Address("`outbox status` names its main type; speed up that handler, or raise MaxBacklog (--max-backlog)", shell.Selector(r.outbox.Tables()))
-		r.log.WarnContext(ctx, "backlog is at its limit, so all types wait", "limit", r.cfg.MaxBacklog, "remedy", remedy)
+// limitLog is what the log has said about the limit.
+type limitLog struct {
+	saysFull bool
+	warnedAt time.Time
+	fullAt   time.Time // the last count that found no room
+}
+
+// logFull logs that the backlog has reached its limit, at most once a minute. The caller holds the lock.
+func (r *Receiver) logFull(ctx context.Context) {
+	l := &r.limitLog
+	l.fullAt = time.Now()
+	if l.saysFull || time.Since(l.warnedAt) < logEvery {
+		return
 	}
+	l.saysFull = true
+	l.warnedAt = time.Now()
+	remedy := shell.Address("see `outbox status`; speed up the slow handler, or raise MaxBacklog (--max-backlog)", shell.Selector(r.outbox.Tables()))
+	r.log.WarnContext(ctx, "backlog is at its limit, so all types wait", "limit", r.cfg.MaxBacklog, "remedy", remedy)
+}
+
+// logRoom logs that the backlog has left its limit. The caller holds the lock.
+func (r *Receiver) logRoom(ctx context.Context, room int) {
+	l := &r.limitLog
+	// A slow handler makes a little room all the time, which the next batch takes.
+	brief := room <= r.cfg.MaxBacklog/10 && time.Since(l.fullAt) < reportEvery
+	if !l.saysFull || r.state.Full || brief {
+		return
+	}
+	l.saysFull = false
+	r.log.InfoContext(ctx, "backlog is below its limit again", "limit", r.cfg.MaxBacklog)
 }
 
 // countRoom returns how many messages may be stored before the next count.

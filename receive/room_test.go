@@ -54,3 +54,22 @@ func TestLimitIsLogged(t *testing.T) {
 		}
 	})
 }
+
+func TestLittleRoomIsLoggedOnlyIfItLasts(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := start(t, receive.Config{MaxBacklog: 10})
+		for n := range 10 {
+			f.store(step(t, "k", n+1))
+		}
+		waiting := f.offer(step(t, "k", 11))
+		time.Sleep(time.Minute)
+		f.exec("DELETE FROM outbox WHERE seq = 1")
+		f.must(<-waiting)
+		for _, want := range []bool{false, true} {
+			if strings.Contains(f.log.String(), "below its limit") != want {
+				t.Errorf("the log has the all-clear: got %v, want %v", !want, want)
+			}
+			time.Sleep(10 * time.Second)
+		}
+	})
+}

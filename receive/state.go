@@ -107,6 +107,7 @@ func (r *Receiver) warn(err error) {
 // keepReporting reports until ctx ends, and then that the receiver has stopped.
 func (r *Receiver) keepReporting(ctx context.Context) {
 	for ctx.Err() == nil {
+		r.change(func(*outbox.ReceiverState) { r.logRoom(ctx, r.room) }) // without new messages, no count follows
 		r.report(ctx)
 		select {
 		case <-ctx.Done():
