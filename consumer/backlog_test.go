@@ -41,19 +41,19 @@ func withMailers(t *testing.T, test func(*mailer)) {
 	for _, keys := range []int{0, 1, 7, payments * mailsPerPayment} {
 		t.Run(fmt.Sprint(keys, " keys"), func(t *testing.T) {
 			t.Parallel()
-			test(newMailer(t, keys))
+			test(newMailer(t, keys, backlogLimit/10))
 		})
 	}
 }
 
-func newMailer(t *testing.T, keys int) *mailer {
+func newMailer(t *testing.T, keys, batch int) *mailer {
 	t.Helper()
 	m := &mailer{fixture: &fixture{t: t}, keys: keys}
 	var err error
 	m.Consumer, err = consumer.New(outboxtest.New(t, outbox.Config{Lanes: 1}), consumer.Config{
 		Name: "mailer", Source: m, Logger: slog.New(slog.DiscardHandler),
 		Receive: receive.Config{Plain: true, MaxBacklog: backlogLimit},
-		Relay:   relay.Config{Batch: 10, BreakerMin: 100 * time.Millisecond, BreakerMax: 100 * time.Millisecond},
+		Relay:   relay.Config{Batch: batch, BreakerMin: 100 * time.Millisecond, BreakerMax: 100 * time.Millisecond},
 	})
 	m.must(err)
 	consumer.Handle(m.Consumer, outbox.Event[int]{Type: "payment"}, func(context.Context, *sql.Tx, int) error {
@@ -148,4 +148,32 @@ func TestOutageEndsAFullBacklog(t *testing.T) {
 		m.down.Store(true)
 		m.awaitPayments()
 	})
+}
+
+// The limit is below one read of the relay, which therefore sees nothing wait behind the mails.
+func TestSlowFailuresStopNoOtherType(t *testing.T) {
+	long.NightlyUnderRace(t, "stores hundreds of messages")
+	for name, failure := range map[string]error{
+		"unavailable": consumer.Unavailable(context.DeadlineExceeded),
+		"unmarked":    context.DeadlineExceeded,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newMailer(t, 0, 5*backlogLimit)
+			var tries atomic.Int64
+			consumer.Handle(m.Consumer, outbox.Event[int]{Type: "mail"}, func(context.Context, *sql.Tx, int) error { return failure })
+			m.Use(func(ctx context.Context, message relay.Message, next func(context.Context) (consumer.Outcome, error)) (consumer.Outcome, error) {
+				if message.Type == "mail" {
+					tries.Add(1)
+					time.Sleep(300 * time.Millisecond)
+				}
+				return next(ctx)
+			})
+			m.start()
+			m.awaitPayments()
+			if beyondLimit := int64(payments*mailsPerPayment - 2*backlogLimit); tries.Load() >= beyondLimit {
+				t.Errorf("the payments waited for %d tries of mails", tries.Load())
+			}
+		})
+	}
 }

@@ -56,6 +56,8 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 			d.shelve(h, q.Pop())
 		case it.Parked() && d.breakerWait(it) > 0:
 			d.skipRetry(h, q)
+		case d.fillsBacklog(it):
+			d.park(h, q.Pop(), d.setAsideError(c), 0)
 		case it.Parked():
 			if h.lane.passesRetries(q.Flow, d.now) { // let reads reach the retries of other classes
 				h.lane.hide(q.TopicType, q.Flow, d.now.Add(2*d.cfg.hiddenRecheck()))
@@ -67,6 +69,15 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 			return
 		}
 	}
+}
+
+// fillsBacklog reports whether receivers count a message although its handler is down. It may then keep other types at the
+// broker, where the relay cannot see them. They no longer count it once its reason names the outage.
+func (d *driver) fillsBacklog(it *window.Item) bool {
+	if !it.Flow.Class.HandlerDown(d.now) || it.Part != 0 {
+		return false
+	}
+	return frozen.AwaitsTurn(it.Row.LastReason) && it.Flow.Stuck(d.now) && d.reachedOrSetTimer(it.Read.Add(inWayAfter))
 }
 
 // inWay reports whether a new message that has no call keeps the lane from reading other classes.
@@ -108,7 +119,7 @@ func (d *driver) setAsideError(c *class.Class) error {
 	switch {
 	case c.Asked(d.now) > 0 && !IsUnavailable(c.Cause):
 		return fmt.Errorf("%w: its destination asked for a pause", errSetAside)
-	case c.IsHandler() && !c.Failing(d.now):
+	case c.IsHandler() && !c.HandlerDown(d.now):
 		return backlogError{}
 	case !c.BreakerOpen(d.now) || !IsUnavailable(c.Cause):
 		return fmt.Errorf("%w: its publishes are slow or fail", errSetAside)

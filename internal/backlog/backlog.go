@@ -1,6 +1,6 @@
 // Package backlog measures a consumer's backlog: the messages that wait only for their turn at a handler.
 //
-// Those are the ready messages, and those that were set aside so that other types could pass, with the messages that they hold.
+// Those are the ready messages, and the due retries that meet [frozen.AwaitsTurn], with the messages that they hold.
 // A message that has failed, is paused, or waits for an outage or a deploy does not count. Nor do the messages
 // that it holds. So a blocked key or type never stops the others.
 package backlog

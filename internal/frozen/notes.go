@@ -77,6 +77,8 @@ func (k ReasonKind) IsFailure() bool {
 	}
 }
 
-// AwaitsTurn reports whether a retry with this reason waits only for a handler that works. It was either set aside,
-// or held behind an earlier message of its key.
-func AwaitsTurn(reason string) bool { return reason == "" || reason == BacklogText }
+// AwaitsTurn reports whether a retry with this reason waits only for a handler that works. It was held behind an
+// earlier message of its key, was set aside, or was in a batch with a bad message.
+func AwaitsTurn(reason string) bool {
+	return reason == "" || reason == BacklogText || strings.HasPrefix(reason, SplitPrefix+":")
+}

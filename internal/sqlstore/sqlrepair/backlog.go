@@ -32,5 +32,8 @@ func (t *Tables) Backlog(ctx context.Context, limit int) ([]Row, error) {
 
 // awaitsTurn returns the condition that a retry is due, has spent no attempt, and meets [frozen.AwaitsTurn].
 func (b *binds) awaitsTurn() string {
-	return "p.attempts = 0 AND p.available_at <= " + b.e.Now + " AND (p.reason IS NULL OR p.reason = " + b.reason(frozen.BacklogText) + ")"
+	setAside := "p.reason = " + b.reason(frozen.BacklogText)
+	// Every engine compares reasons by their bytes, and ";" follows ":".
+	split := "p.reason >= " + b.reason(frozen.SplitPrefix+":") + " AND p.reason < " + b.reason(frozen.SplitPrefix+";")
+	return "p.attempts = 0 AND p.available_at <= " + b.e.Now + " AND (p.reason IS NULL OR " + setAside + " OR " + split + ")"
 }

@@ -23,13 +23,15 @@ import (
 
 // testBacklogCount checks which parked messages count toward a consumer's limit.
 func testBacklogCount(f *Fixture) {
-	f.Insert(lettered("a1 a2 a3 b1 b2 c1 c2 d1 d2 e1 e2 w x y z")...)
+	f.Insert(lettered("a1 a2 a3 b1 b2 c1 c2 d1 d2 e1 e2 u v w x y z")...)
 	f.Insert(delayed(time.Nanosecond, in(1, "scheduled")))
 	lease := f.Claim(1, "me")
 	f.shelve(lease, 0, "e1")
 	f.settleOnly(lease, dialect.Settlement{Failed: []dialect.Failure{
 		{Ref: f.Ref("a1"), Delay: -time.Second, Blocking: true, Reason: frozen.BacklogText},
 		{Ref: f.Ref("b1"), Delay: time.Hour, Blocking: true},
+		{Ref: f.Ref("u"), Delay: -time.Second, Reason: frozen.SplitPrefix + ": ä bad one"},
+		{Ref: f.Ref("v"), Delay: -time.Second, Reason: frozen.SetAsidePrefix + ": away"},
 		{Ref: f.Ref("w"), Delay: -time.Second, Reason: "away"},
 		{Ref: f.Ref("x"), Delay: -time.Second, Reason: frozen.BacklogText},
 		{Ref: f.Ref("y"), Delay: time.Hour},
@@ -44,14 +46,14 @@ func testBacklogCount(f *Fixture) {
 		}
 		return all
 	}
-	f.Is("a1 to a3, and x", counts(), "[4 2]")
+	f.Is("a1 to a3, u and x", counts(), "[5 3]")
 	f.settleOnly(lease, dialect.Settlement{PublishedParked: f.ParkedRefs("a1")})
-	f.Is("the counts once a2 is first", counts(), "[3 2]")
+	f.Is("the counts once a2 is first", counts(), "[4 3]")
 	f.settleOnly(lease, dialect.Settlement{FailedParked: []dialect.Failure{{Ref: f.ParkedRefs("a2")[0], Delay: -time.Second, Blocking: true, Reason: "away"}}})
-	f.Is("the counts while a2 meets an outage", counts(), "[1 1]")
+	f.Is("the counts while a2 meets an outage", counts(), "[2 2]")
 	sample, err := sqlrepair.New(f.Resolved().SQL(), f.DB).Backlog(f.Context(), 10)
 	f.OK(err)
-	f.Is("the rows that decide the main type", len(sample), 1)
+	f.Is("the rows that decide the main type", len(sample), 2)
 }
 
 // testBacklogOfOneType checks that another type passes a backlog, that the limit then still holds, and that status names the cause.

@@ -70,9 +70,11 @@ func (c *Class) Called(took time.Duration, n int, succeeded bool) {
 		r = &b.batches
 	}
 	if !succeeded {
+		c.failedCalls++
 		r.add(0, took)
 		return
 	}
+	c.failedCalls = 0
 	r.add(n, took)
 	c.measure(took, n)
 	each := max(1, took/time.Duration(n))

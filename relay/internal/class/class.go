@@ -17,6 +17,7 @@ type Class struct {
 	cost                     cost
 	fresh, retries           Flow
 	used, accepted, answered time.Time
+	failedCalls              int // a handler's, since its last success
 
 	breaker  breaker
 	asked    time.Time // the end of the delay that the broker asked for

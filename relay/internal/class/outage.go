@@ -10,6 +10,15 @@ func (c *Class) Failing(now time.Time) bool {
 	return c.BreakerOpen(now) || failed && !c.working(now)
 }
 
+// downAfter is how many failed calls in a row tell a handler's outage from an occasional error.
+const downAfter = 5
+
+// HandlerDown reports whether the class's handler keeps failing, or has asked for a delay.
+func (c *Class) HandlerDown(now time.Time) bool {
+	keepsFailing := c.failedCalls >= downAfter && c.Failing(now)
+	return c.IsHandler() && (keepsFailing || c.Asked(now) > 0)
+}
+
 // BreakerOpen reports whether the class's circuit breaker keeps its retries back.
 func (c *Class) BreakerOpen(now time.Time) bool { return !c.breaker.closed() || c.Asked(now) > 0 }
 
