@@ -102,14 +102,14 @@ func explainLimit(ctx context.Context, o *outbox.Outbox) string {
 	const effect = "the backlog is at its limit, so all types wait"
 	name, err := Within(ctx, glance, func(ctx context.Context) (string, error) { return backlog.MainType(ctx, engine.Of(o), o.DB()) })
 	if err != nil || name == "" {
-		return effect + ": see `outbox parked --state retry` or the consumer's log for the handlers' errors; if the handlers are only slow, raise MaxBacklog (--max-backlog)"
+		return effect + ": if the handlers are slow, raise their Concurrency or MaxBacklog (--max-backlog); if they fail, see `outbox parked --state retry`"
 	}
 	command := "outbox parked --state retry"
 	if shell.Quote(name) == name { // as in [Waits.SeeRetries]
 		command += " --type " + name
 	}
-	return fmt.Sprintf("%s; its main type is %q: see `%s` or the consumer's log for the handler's error; "+
-		"if the handler is only slow, give the type a consumer of its own, or raise MaxBacklog (--max-backlog)", effect, name, command)
+	const ifSlow = "if its handler is slow, raise its Concurrency, give the type a consumer of its own, or raise MaxBacklog (--max-backlog)"
+	return fmt.Sprintf("%s; its main type is %q: %s; if it fails, see `%s`", effect, name, ifSlow, command)
 }
 
 func sumUp(list []outbox.ReceiverState, prefix, reportRows string) Consumer {
