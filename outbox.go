@@ -62,7 +62,8 @@ const DefaultPrefix = "outbox"
 // them. It is safe for concurrent use.
 type Outbox struct {
 	engineHolder
-	consumerSeat
+	consumerSeat //nolint:unused // seat.Take uses it
+
 	db      *sql.DB
 	tables  dialect.Tables
 	limits  Limits
@@ -76,7 +77,7 @@ type Outbox struct {
 // These names are unexported, so only this module can call engine.Of and seat.Take.
 type (
 	engineHolder = engine.Holder
-	consumerSeat = seat.Seat
+	consumerSeat = seat.Seat //nolint:unused // seat.Take uses it
 )
 
 func (o *Outbox) engine() *engine.Engine { return engine.Of(o) }

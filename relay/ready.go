@@ -13,7 +13,7 @@ import (
 )
 
 // progressHolder holds the relay's progress. A shop replaces that with its member's.
-type progressHolder = readiness.Holder
+type progressHolder = readiness.Holder //nolint:unused // readiness.Of uses it
 
 // health is what [Relay.Ready] judges, besides the progress.
 type health struct {

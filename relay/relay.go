@@ -29,7 +29,8 @@ import (
 // Relay delivers the messages of one outbox. It is safe for concurrent use;
 // Run is called once.
 type Relay struct {
-	progressHolder
+	progressHolder //nolint:unused // readiness.Of uses it
+
 	outbox     *outbox.Outbox
 	db         *sql.DB
 	engine     *engine.Engine

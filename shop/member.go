@@ -24,7 +24,8 @@ import (
 
 // Member is one outbox of a running shop. It is safe for concurrent use.
 type Member struct {
-	progressHolder
+	progressHolder //nolint:unused // readiness.Of uses it
+
 	name, schema string
 	server       *server
 	source       *source
@@ -56,7 +57,7 @@ type Member struct {
 }
 
 // progressHolder holds the progress of all of a member's relays, for the command's /readyz. It is set before Entry.Attach is called.
-type progressHolder = readiness.Holder
+type progressHolder = readiness.Holder //nolint:unused // readiness.Of uses it
 
 // binding is an outbox with its relay.
 type binding struct {

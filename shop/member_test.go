@@ -150,6 +150,9 @@ func TestRelaysAndSweepsReportToTheirMember(t *testing.T) {
 		s := runOne(t, Config{})
 		time.Sleep(time.Minute)
 		m := s.member("a")
+		if _, served := m.bound(); !served {
+			t.Fatal("the member has not started")
+		}
 		progress := readiness.Of(m)
 		progress.Failed("poll", errLocked)
 		time.Sleep(time.Minute)

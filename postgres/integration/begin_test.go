@@ -51,7 +51,7 @@ type preparedTx struct {
 
 func (t preparedTx) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
 	if t.statements[query] == nil {
-		statement, err := t.conn.PrepareContext(ctx, query)
+		statement, err := t.conn.PrepareContext(ctx, query) //nolint:sqlclosecheck // it ends with the connection
 		if err != nil {
 			return nil, err
 		}
