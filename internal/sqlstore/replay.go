@@ -102,7 +102,8 @@ func (r *Replay) Count(ctx context.Context, db dialect.DB, filter dialect.Filter
 // choose reads a page. It returns the rows to replay and the next cursor.
 func (r *Replay) choose(ctx context.Context, tx *sql.Tx, filter dialect.Filter, cursor *dialect.Cursor, limit int) ([]Done, *dialect.Cursor, error) {
 	at, err := ReplayStart(filter, cursor, r.Micros, func(now *int64) error {
-		return Each(ctx, tx, func(rows *sql.Rows) error { return rows.Scan(now) }, r.Clock)
+		_, err := QueryRow(ctx, tx, []any{now}, r.Clock)
+		return err
 	})
 	if err != nil {
 		return nil, nil, err

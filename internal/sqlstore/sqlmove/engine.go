@@ -165,5 +165,6 @@ func (e *Engine) exec(ctx context.Context, tx *sql.Tx, list ...statement) error 
 
 // scan reads a query's only row. Without a row, into stays unchanged.
 func (e *Engine) scan(ctx context.Context, tx *sql.Tx, s statement, into ...any) error {
-	return sqlstore.Each(ctx, tx, func(rows *sql.Rows) error { return rows.Scan(into...) }, e.expand(s.text), s.args...)
+	_, err := sqlstore.QueryRow(ctx, tx, into, e.expand(s.text), s.args...)
+	return err
 }
