@@ -74,6 +74,9 @@ func TestConformanceInterrupted(t *testing.T) {
 	if code != cli.ExitSignal+int(syscall.SIGINT) {
 		t.Errorf("the interrupted run exited with %d, want the code for SIGINT: %s", code, said.String())
 	}
+	if n := strings.Count(said.String(), "interrupted by"); n != 1 {
+		t.Errorf("the interrupted run said %q, want it to name the signal once", said.String())
+	}
 	const last = "\nDo not approve this database yet: the run ended after 1 of 3 scenarios, so repeat it and let it finish.\n"
 	if !strings.HasSuffix(said.String(), last) {
 		t.Errorf("the interrupted run said %q, want it to end with %q", said.String(), last)
