@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"database/sql"
 	"fmt"
+	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/diagnose"
@@ -130,6 +131,8 @@ func (s *store) migrateError(ctx context.Context, db dialect.DB, err error) erro
 		return fmt.Errorf("%w: role %s is connected to a standby: migrate on the primary, for example with target_session_attrs=read-write", err, role)
 	case code == "25006":
 		return fmt.Errorf("%w: sessions of role %s are read-only: set default_transaction_read_only to off, or migrate as another role", err, role)
+	case isDenied(err) && strings.Contains(serverError(err).Message, "plpgsql"):
+		return fmt.Errorf("%w: GRANT USAGE ON LANGUAGE plpgsql TO %s", withoutHint(err), role)
 	case isDenied(err):
 		p, _ := s.locate(ctx, db) // only used in the error message
 		return fmt.Errorf("%w: role %s may not migrate: use the role that owns the tables; to create them, GRANT USAGE, CREATE ON SCHEMA %s TO %[2]s, "+

@@ -76,6 +76,22 @@ func TestEncoding(t *testing.T) {
 	})
 }
 
+func TestMigrateNamesTheLanguageGrant(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		g, role := f.as("owner")
+		name := "language_" + storetest.Random()
+		f.Exec(`CREATE DATABASE ` + name + ` OWNER ` + role)
+		t.Cleanup(func() { f.OK(run(context.Background(), f.DSN, `DROP DATABASE `+name)) })
+		admin := dsns.WithDatabase(f.DSN, name)
+		f.OK(run(t.Context(), admin, `REVOKE USAGE ON LANGUAGE plpgsql FROM PUBLIC`))
+		g.DB = f.Open(dsns.With(admin, "role", role))
+		_, err := g.Store.Migrate(t.Context(), g.DB)
+		f.Says(err, "GRANT USAGE ON LANGUAGE plpgsql TO ")
+		f.OK(run(t.Context(), admin, `GRANT USAGE ON LANGUAGE plpgsql TO `+role))
+		g.Migrate()
+	})
+}
+
 // TestPartitionedDone works on a done table that is partitioned by time.
 func TestPartitionedDone(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
