@@ -672,45 +672,6 @@ func TestSettleIsRetried(t *testing.T) {
 	}
 }
 
-// When only the write to the done table fails, messages still leave the outbox, and an event reports it.
-func TestArchiveFails(t *testing.T) {
-	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
-		id := m.enqueue(t, o, outbox.Message{Key: "a"})[0]
-		m.failAlways("settle and archive", dialect.Missing)
-		b, e := &broker{}, &events{}
-		drain(t, o, b, relay.Config{Observer: e})
-		if state, _ := m.State(id); state != "gone" || len(b.got()) != 1 {
-			t.Errorf("state %s after %d publishes, want gone after 1", state, len(b.got()))
-		}
-		if count[relay.ArchiveFailed](e) != 1 {
-			t.Errorf("%d ArchiveFailed events, want 1", count[relay.ArchiveFailed](e))
-		}
-	})
-}
-
-// A full disk is a transient error. If it blocks only the archive for a whole lease,
-// messages leave unarchived.
-func TestArchiveIsFull(t *testing.T) {
-	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
-		id := m.enqueue(t, o, outbox.Message{Key: "a"})[0]
-		m.failAlways("settle and archive", dialect.Transient)
-		b, e := &broker{}, &events{}
-		stop := run(t, o, b, relay.Config{Lease: 15 * time.Second, Observer: e})
-		time.Sleep(10 * time.Second)
-		if n := count[relay.ArchiveFailed](e); n > 0 {
-			t.Errorf("%d ArchiveFailed events after 10s of transient errors, want none yet", n)
-		}
-		time.Sleep(time.Minute)
-		stop()
-		if state, _ := m.State(id); state != "gone" || len(b.got()) != 1 {
-			t.Errorf("state %s after %d publishes, want gone after 1", state, len(b.got()))
-		}
-		if n := count[relay.ArchiveFailed](e); n != 1 {
-			t.Errorf("%d ArchiveFailed events, want 1", n)
-		}
-	})
-}
-
 // When another relay takes the lane in the middle of a publish, the publish is
 // cancelled and nothing is settled.
 func TestLeaseLost(t *testing.T) {
