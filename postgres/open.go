@@ -167,14 +167,9 @@ func (later) RowsAffected() (int64, error) { return 0, errLater }
 
 // native returns the pgx connection inside a driver connection.
 func native(driverConn any) (*pgx.Conn, error) {
-	for {
-		switch c := driverConn.(type) {
-		case *stdlib.Conn:
-			return c.Conn(), nil
-		case interface{ Raw() driver.Conn }: // a tracing wrapper
-			driverConn = c.Raw()
-		default:
-			return nil, fmt.Errorf("%w: connection is a %T: open the pool through pgx's stdlib", errors.ErrUnsupported, driverConn)
-		}
+	c, ok := pool.ConnAs[*stdlib.Conn](driverConn)
+	if !ok {
+		return nil, fmt.Errorf("%w: connection is a %T: open the pool through pgx's stdlib, and without a wrapper that hides pgx", errors.ErrUnsupported, driverConn)
 	}
+	return c.Conn(), nil
 }

@@ -8,6 +8,7 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -18,7 +19,7 @@ func (*store) Unit() optional.Unit { return optional.Unit{Name: "pages"} }
 func (*store) Reads(_ context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
 	return sqlstore.Across(do, func() (pages int64, err error) {
 		err = conn.Raw(func(raw any) error {
-			counters, ok := raw.(sqlite.DBStatus)
+			counters, ok := pool.ConnAs[sqlite.DBStatus](raw)
 			if !ok {
 				return errors.New("the driver does not count pages")
 			}

@@ -9,6 +9,7 @@ import (
 	mssql "github.com/microsoft/go-mssqldb"
 
 	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/pool"
 )
 
 // Before go-mssqldb reads a reply, it waits until it has read the previous one, and ignores its context. If that
@@ -54,16 +55,14 @@ func (t *transaction) replyRead() (done <-chan struct{}) {
 	return done
 }
 
-// readDone returns the driver's channel of that name, or nil. It looks through wrappers that have a Raw method.
-func readDone(conn any) <-chan struct{} {
-	switch conn := conn.(type) {
-	case *mssql.Conn:
-		done, _ := privateField(privateField(conn, "sess"), "readDone").(chan struct{})
-		return done
-	case interface{ Raw() driver.Conn }:
-		return readDone(conn.Raw())
+// readDone returns the driver's channel of that name, or nil.
+func readDone(driverConn any) <-chan struct{} {
+	conn, ok := pool.ConnAs[*mssql.Conn](driverConn)
+	if !ok {
+		return nil
 	}
-	return nil
+	done, _ := privateField(privateField(conn, "sess"), "readDone").(chan struct{})
+	return done
 }
 
 // privateField returns a field of the struct that p points to, or nil if there is none.

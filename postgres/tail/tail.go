@@ -19,6 +19,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/pool"
 )
 
 // Config configures a [Tail]. The zero value works.
@@ -356,17 +357,12 @@ func (t *Tail) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	defer func() { _ = pooled.Close() }()
 	var config *pgconn.Config
 	if err := pooled.Raw(func(driverConn any) error {
-		for {
-			switch c := driverConn.(type) {
-			case *stdlib.Conn:
-				config = &c.Conn().Config().Config // a copy
-				return nil
-			case interface{ Raw() driver.Conn }: // a tracing wrapper
-				driverConn = c.Raw()
-			default:
-				return fmt.Errorf("connection is a %T: open the pool through pgx's stdlib to read the log", driverConn)
-			}
+		c, ok := pool.ConnAs[*stdlib.Conn](driverConn)
+		if !ok {
+			return fmt.Errorf("connection is a %T: open the pool through pgx's stdlib to read the log", driverConn)
 		}
+		config = &c.Conn().Config().Config // a copy
+		return nil
 	}); err != nil {
 		return nil, err
 	}

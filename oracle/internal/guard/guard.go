@@ -234,18 +234,11 @@ func (t guardedTx) end(err error) error {
 	return fmt.Errorf("%w: %w", driver.ErrBadConn, err)
 }
 
-// Guards reports whether conn comes from [Pool]. It looks through wrappers that have a
-// Raw method.
+// Guards reports whether conn comes from [Pool], also behind a wrapper that reveals it.
 func Guards(conn *sql.Conn) (ok bool) {
 	_ = conn.Raw(func(c any) error {
-		for {
-			_, ok = c.(*guardedConn)
-			wrapper, wraps := c.(interface{ Raw() driver.Conn })
-			if ok || !wraps {
-				return nil
-			}
-			c = wrapper.Raw()
-		}
+		_, ok = pool.ConnAs[*guardedConn](c)
+		return nil
 	})
 	return ok
 }
