@@ -30,6 +30,7 @@ func (s *store) Pending(ctx context.Context, db dialect.DB, owner string) (work,
 // Claim implements [dialect.Lanes]. SQLite cannot skip a lock: Claim waits for the
 // file's writer, up to busy_timeout.
 func (s *store) Claim(ctx context.Context, db dialect.DB, lane int, owner string, ttl time.Duration) (epoch int64, ok bool, err error) {
+	s.repairStatistics(ctx, db)
 	var epochs []int64
 	err = s.write(ctx, db, func(tx *sql.Tx) (err error) {
 		epochs, err = values[int64](ctx, tx, s.sql.claim, lane, owner, ttl.Microseconds())

@@ -72,7 +72,7 @@ func (s *store) plan(ctx context.Context, tx *sql.Tx) (p plan, err error) {
 		p.counter, err = s.counter(ctx, tx, allRows)
 	}
 	if err == nil && st.Usable() {
-		p.seemSmall, err = s.seemSmall(ctx, tx)
+		p.seemSmall, err = s.analyzed(ctx, tx, seemSmallSQL)
 	}
 	return p, err
 }

@@ -32,6 +32,7 @@ func (s *store) ClaimPurge(ctx context.Context, db dialect.DB, every time.Durati
 // If a batch fails, earlier ones remain deleted and are counted.
 func (s *store) purge(ctx context.Context, db dialect.DB, needed, statement string, olderThan time.Duration, limit int) (int, error) {
 	const most = 500 // rows per batch, which take a few milliseconds
+	s.repairStatistics(ctx, db)
 	total := 0
 	for total < limit {
 		var some bool

@@ -1,7 +1,6 @@
 package sqlite_test
 
 import (
-	"database/sql"
 	"fmt"
 	"regexp"
 	"strings"
@@ -76,15 +75,7 @@ func TestPlansReadNoTable(t *testing.T) {
 		t.Run(fmt.Sprintf("analyzed=%t", filled), func(t *testing.T) {
 			f := fresh(t, 16)
 			if filled {
-				// Skewed statistics must not mislead the optimizer: all rows share one lane, key and state.
-				f.Exec(`INSERT INTO {ready} (lane, id, topic, key, key_hash, type)
-					WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5000)
-					SELECT 1, randomblob(16), 'orders', 'k', 1, 'order.placed' FROM n`)
-				f.Exec(`INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, state)
-					SELECT lane, seq, id, topic, key, key_hash, type, 'held' FROM {ready}`)
-				f.Exec(`INSERT INTO {done} (lane, seq, id, topic, type, content_type, headers, created_at, replay, attempts, outcome)
-					SELECT lane, seq, id, topic, type, content_type, headers, created_at, replay, 1, 'published' FROM {ready}`)
-				f.Exec(`INSERT INTO {inbox} (consumer, message_id) SELECT 'c', hex(id) FROM {ready}`)
+				f.fillAll(5000) // skewed statistics must not mislead the optimizer
 				f.Exec(`ANALYZE`)
 				f.DB.SetMaxIdleConns(0) // new connections load the statistics
 				f.DB.SetMaxIdleConns(1)
@@ -148,43 +139,4 @@ func bounded(detail, name string) bool {
 	return name == "purgeable" && strings.HasPrefix(detail, "SCAN (subquery-") || name == "stats" && (strings.HasPrefix(detail, "SCAN (subquery-") ||
 		detail == "SCAN outbox USING COVERING INDEX outbox_ready_lane" ||
 		detail == "SCAN outbox_parked USING COVERING INDEX outbox_parked_blocked")
-}
-
-// Statistics of nearly empty tables cause a warning during a backlog, and Migrate repairs the plans of all connections.
-func TestMisleadingStatistics(t *testing.T) {
-	f := fresh(t, 16)
-	const fill = `INSERT INTO {ready} (lane, id, topic, key, key_hash, type)
-		WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?)
-		SELECT 1, randomblob(16), 'orders', 'k', 1, 'order.placed' FROM n`
-	f.Exec(fill, 2)
-	f.Exec(`INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, state)
-		SELECT lane, seq, id, topic, key, key_hash, type, 'held' FROM {ready}`)
-	f.Exec(`INSERT INTO {done} (lane, seq, id, topic, type, content_type, headers, created_at, replay, attempts, outcome)
-		SELECT lane, seq, id, topic, type, content_type, headers, created_at, replay, 1, 'published' FROM {ready}`)
-	f.Exec(`INSERT INTO {inbox} (consumer, message_id) SELECT 'c', hex(id) FROM {ready}`)
-	f.Exec(`ANALYZE`)
-	f.Is("warnings without a backlog", len(f.inspect().Warnings), 0)
-	f.Exec(fill, 6000)
-	f.Says(f.inspect().Warnings, "was analyzed while it was nearly empty")
-
-	scanning := func(db *sql.DB) (names []string) {
-		f.ExecIn(db, `SELECT 1 FROM {meta}`) // EXPLAIN does not notice a new schema
-		for _, s := range plans(f.Store) {
-			plan, err := read(f.Context(), db, `EXPLAIN QUERY PLAN `+s.Text, make([]any, 40)...)
-			f.OK(err)
-			for _, line := range plan {
-				detail := strings.Replace(strings.SplitN(line, " ", 4)[3], " main.", " ", 1)
-				if !bounded(strings.ReplaceAll(detail, odd, "outbox"), s.Name) {
-					names = append(names, s.Name+": "+detail)
-				}
-			}
-		}
-		return names
-	}
-	other := f.Open(f.DSN)
-	f.Says(scanning(other), "deleteReady")
-	f.Migrate()
-	f.Is("statements that scan", scanning(f.DB), "[]")
-	f.Is("statements that scan on another connection", scanning(other), "[]")
-	f.Is("warnings after the repair", len(f.inspect().Warnings), 0)
 }

@@ -13,6 +13,7 @@ var _ dialect.Roster = (*store)(nil)
 
 // Announce implements [dialect.Roster].
 func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl time.Duration) error {
+	s.repairStatistics(ctx, db)
 	return s.write(ctx, db, func(tx *sql.Tx) error {
 		if _, err := tx.ExecContext(ctx, s.sql.expireRelays); err != nil {
 			return err

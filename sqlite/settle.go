@@ -90,6 +90,7 @@ func (one *settlement) rows() int {
 // each commit waits for the disk. The call that gets the write lock also runs the waiting
 // settlements, each with its own fence.
 func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, outcome dialect.Settlement) (bool, error) {
+	s.repairStatistics(ctx, db)
 	one := &settlement{ctx: ctx, db: db, lease: lease, ttl: ttl, outcome: outcome, done: make(chan struct{})}
 	s.settlements.add(one)
 	select {

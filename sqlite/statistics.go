@@ -4,34 +4,66 @@ import (
 	"context"
 	"database/sql"
 	"slices"
+	"time"
 
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Without statistics, SQLite assumes that a table is large, and all plans are right. But an application's ANALYZE or
 // PRAGMA optimize may find a table nearly empty. SQLite then scans it, and no hint can force a search by rowid.
+// So the store deletes such statistics of its own tables.
 
 // statisticsSQL lists the tables that ANALYZE has created.
 const statisticsSQL = `SELECT name FROM main.sqlite_schema WHERE name IN ('sqlite_stat1', 'sqlite_stat4')`
 
-// seemSmallSQL lists the message tables of prefix ?1 that had few rows when they were analyzed.
+// seemSmallSQL lists the growing tables of prefix ?1 that had few rows when they were analyzed.
 const seemSmallSQL = `
-SELECT tbl FROM main.sqlite_stat1 WHERE tbl COLLATE NOCASE IN (?1, ?1 || '_parked', ?1 || '_done')
+SELECT tbl FROM main.sqlite_stat1 WHERE tbl COLLATE NOCASE IN (
+  ?1, ?1 || '_parked', ?1 || '_done', ?1 || '_inbox', ?1 || '_revision', ?1 || '_progress', ?1 || '_audit', ?1 || '_control')
 GROUP BY tbl HAVING max(CAST(stat AS INTEGER)) < 1000`
 
-// seemSmall returns the tables whose statistics would mislead SQLite during a backlog.
-func (s *store) seemSmall(ctx context.Context, tx *sql.Tx) ([]string, error) {
-	statistics, err := sqlstore.Query(ctx, tx, sqlstore.One[string], statisticsSQL)
+// misleadingSQL adds the parked table at any size, because an outage changes how many rows each key has there.
+const misleadingSQL = seemSmallSQL + ` OR tbl COLLATE NOCASE = ?1 || '_parked'`
+
+// analyzed returns the tables that a query finds in the statistics.
+func (s *store) analyzed(ctx context.Context, q sqlstore.Querier, query string) ([]string, error) {
+	statistics, err := sqlstore.Query(ctx, q, sqlstore.One[string], statisticsSQL)
 	if err != nil || !slices.Contains(statistics, "sqlite_stat1") {
 		return nil, err
 	}
-	return sqlstore.Query(ctx, tx, sqlstore.One[string], seemSmallSQL, s.tables.Prefix)
+	return sqlstore.Query(ctx, q, sqlstore.One[string], query, s.tables.Prefix)
 }
 
-// inspectStatistics warns of each table that has outgrown such statistics.
+// repairEvery is the shortest time between two looks at the statistics.
+const repairEvery = time.Second
+
+// repairStatistics deletes misleading statistics, unless it has just looked. Claims, settles, heartbeats and purges call it.
+// A failure must not stop delivery, so only [store.inspectStatistics] reports what stays.
+func (s *store) repairStatistics(ctx context.Context, db dialect.DB) {
+	if last := s.repaired.Load(); last != nil && time.Since(*last) < repairEvery {
+		return
+	}
+	s.repaired.Store(new(time.Now()))
+	tables, err := s.analyzed(ctx, db, misleadingSQL)
+	if err != nil || len(tables) == 0 {
+		return
+	}
+	_ = s.write(ctx, db, func(tx *sql.Tx) error {
+		if err := sqlstore.Exec(ctx, tx, s.sql.lockSchema); err != nil {
+			return err
+		}
+		if err := dropStatistics(ctx, tx, tables); err != nil {
+			return err
+		}
+		return sqlstore.Exec(ctx, tx, s.sql.unlockSchema)
+	})
+}
+
+// inspectStatistics warns of each table that has outgrown its statistics.
 func (s *store) inspectStatistics(ctx context.Context, tx *sql.Tx, in *diagnose.Report) error {
-	tables, err := s.seemSmall(ctx, tx)
+	tables, err := s.analyzed(ctx, tx, seemSmallSQL)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/diagnose"
@@ -20,6 +21,8 @@ type store struct {
 	advisor diagnose.Advisor
 	// writing is the lock that the store's current write transaction holds.
 	writing chan struct{}
+	// repaired is when repairStatistics last looked.
+	repaired atomic.Pointer[time.Time]
 	// settlements queues the calls of Settle for a group commit.
 	settlements settlements
 	// spans holds each lane's [span].
