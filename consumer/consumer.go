@@ -50,6 +50,7 @@ package consumer
 
 // Where to change what:
 //
+//   - open.go prepares the tables, and ready.go says whether handlers can run.
 //   - handle.go registers handlers, and settings.go has their limits. unknown.go has the types without one.
 //   - share.go says whose transactions may be shared.
 //   - apply.go takes a relay's messages. transaction.go records them, and call.go calls the handler.
@@ -62,16 +63,13 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
@@ -109,6 +107,10 @@ type Config struct {
 	Revisions bool
 	// TxOptions configures the handlers' transactions. Default: the database's.
 	TxOptions *sql.TxOptions
+	// Outbox configures the outbox that [Open] makes, for example its Schema, or Inject for the traces of background jobs.
+	// Its Prefix must be empty or Name, and its Logger defaults to the one here. Its Inject, Limits and Revisions apply
+	// to what you enqueue, not to what is received. [New] ignores the field. Default: the zero value.
+	Outbox *outbox.Config
 	// Receive configures the receiver. Its Name and Logger default to those here. Its Start says where a new consumer begins.
 	Receive receive.Config
 	// Relay configures the relay that calls the handlers. Handlers and Concurrency override its timeout, its retries, and
@@ -147,44 +149,13 @@ type Consumer struct {
 	ignored    map[string]bool
 	middleware []Middleware
 	started    atomic.Bool
+	wrongSetup atomic.Pointer[sqltx.SetupError]
 	budget     *budget
 	rivals     rivals
 	outboxID   atomic.Pointer[string] // the identity of the outbox, once it is known
 	receipts   receipts
 	notes      notes
 	hidden     hiddenLog
-}
-
-// Open returns a consumer with its own outbox in db. The tables have cfg.Name as their prefix. Open
-// creates them if they are missing or too old. No producer may use that prefix. For other settings, use [New].
-func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Consumer, error) {
-	if strings.EqualFold(cfg.Name, outbox.DefaultPrefix) {
-		return nil, fmt.Errorf("open consumer: %w: Config.Name %q is the prefix of outgoing messages: name the consumer after its service", outbox.ErrInvalid, cfg.Name)
-	}
-	o, err := outbox.New(db, d, outbox.Config{Prefix: cfg.Name, Logger: cfg.Logger})
-	if err != nil {
-		return nil, fmt.Errorf("open consumer: Config.Name is the tables' prefix: %w", err)
-	}
-	cfg.Relay.InboxRetention = cmp.Or(cfg.Relay.InboxRetention, inboxRetention)
-	c, err := New(o, cfg)
-	if err != nil {
-		return nil, err
-	}
-	prepare := func(try context.Context) error {
-		err := o.Check(try)
-		needsMigration := errors.Is(err, outbox.ErrNotReady) && !errors.Is(err, outbox.ErrMoved)
-		if !needsMigration {
-			return err
-		}
-		if _, err := o.Migrate(ctx); err != nil { // it may take longer than a try
-			return fmt.Errorf("cannot create or upgrade its tables; their owner can run `outbox migrate --prefix %s`: %w", cfg.Name, err)
-		}
-		return o.Check(ctx)
-	}
-	if err := startup.Try(ctx, cfg.Relay.WaitForDatabase, d, prepare, startup.Warn(ctx, cmp.Or(cfg.Logger, slog.Default()))); err != nil {
-		return nil, fmt.Errorf("open consumer: %w", err)
-	}
-	return c, nil
 }
 
 // New returns a consumer of the messages in o. It checks cfg and does no I/O. With a Source, o
@@ -324,6 +295,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 	defer leave()
 	defer c.receipts.flush(ctx)
 	c.start(ctx)
+	c.tryBegins(ctx)
 	c.relay.Store(r)
 	if c.cfg.Source == nil {
 		return r.Run(ctx)
@@ -338,20 +310,6 @@ func (c *Consumer) Run(ctx context.Context) error {
 	err = r.Run(ctx)
 	stop()
 	return cmp.Or(err, <-received)
-}
-
-// Ready returns nil if the consumer can receive and handle messages, and otherwise says why not. It combines
-// [relay.Relay.Ready], whose advice and costs apply, with [receive.Receiver.Ready] if there is a source.
-// You can call it at any time, and show its error. It fails unless [Consumer.Run] runs.
-func (c *Consumer) Ready(ctx context.Context) error {
-	r := c.relay.Load()
-	if r == nil {
-		return errors.New("the consumer is not running")
-	}
-	if err := r.Ready(ctx); err != nil || c.cfg.Source == nil {
-		return err
-	}
-	return c.receiver.Ready(ctx)
 }
 
 // Name returns the consumer's name.

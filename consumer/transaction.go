@@ -86,6 +86,7 @@ func (t *transaction) begin(ctx context.Context) (dialect.Tx, error) {
 		return nil, fmt.Errorf("no connection of the pool was ready in time: %w", err)
 	}
 	if err != nil {
+		c.noteSetup(ctx, err)
 		return nil, err
 	}
 	t.tx = tx

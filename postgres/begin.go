@@ -20,13 +20,15 @@ import (
 //		return queries.New(tx).CreateInvoice(ctx, o.ID)
 //	})
 //
-// db must use pgx's driver, as the results of [Open] and stdlib.OpenDBFromPool do. Only Commit or Rollback of
-// own returns the connection to the pool. If the transaction is still open a second after ctx has ended, Begin
-// closes the connection, which rolls it back.
+// db must use pgx's driver, as the results of [Open] and stdlib.OpenDBFromPool do. A wrapper's connection needs a method
+// Raw, WrappedConn or Unwrap that returns the driver.Conn inside. The transaction bypasses the wrapper.
+//
+// Only Commit or Rollback of own returns the connection to the pool. If the transaction is still open a second after
+// ctx has ended, Begin closes the connection, which rolls it back.
 func Begin(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (tx pgx.Tx, own dialect.Tx, err error) {
 	options, err := txOptions(opts)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, sqltx.SetupError{Err: err}
 	}
 	t := &ownTx{ctx: ctx}
 	t.conn, err = db.Conn(ctx)
@@ -38,7 +40,7 @@ func Begin(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (tx pgx.Tx, own
 	err = t.conn.Raw(func(driven any) (err error) {
 		conn, err = native(driven)
 		if err != nil {
-			err = fmt.Errorf("a handler with a pgx.Tx needs PostgreSQL, in tests too: %w", err)
+			err = sqltx.SetupError{Err: fmt.Errorf("a handler with a pgx.Tx needs PostgreSQL and pgx, in tests too: %w; or take a *sql.Tx, with consumer.Handle", err)}
 		}
 		return err
 	})
@@ -62,7 +64,7 @@ func Begin(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (tx pgx.Tx, own
 	return t.tx, sqltx.Join(nativeTx{t.tx}, t), nil
 }
 
-// Messages may share a transaction of Begin.
+// Messages may share a transaction of Begin, and a consumer may try it at its start.
 var _ = sqltx.IDOfBegin(Begin).MarkPlain()
 
 func txOptions(opts *sql.TxOptions) (options pgx.TxOptions, err error) {

@@ -30,3 +30,10 @@ func (id BeginID) MarkPlain() BeginID {
 
 // Plain reports whether [BeginID.MarkPlain] was called.
 func (id BeginID) Plain() bool { return plain[id] }
+
+// A SetupError says that a function can never begin a transaction with this pool and these options.
+// Its text names no server or user, so a readiness probe may show it.
+type SetupError struct{ Err error }
+
+func (e SetupError) Error() string { return e.Err.Error() }
+func (e SetupError) Unwrap() error { return e.Err }

@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/relay"
@@ -297,5 +298,16 @@ func TestOthersRecordIsKept(t *testing.T) {
 		consumer.HandleWith(c, begin, storetest.Counted, func(context.Context, pgx.Tx, int) error { return &pgconn.PgError{Code: "40001"} })
 		f.OK(c.Run(t.Context()))
 		f.Is("parked messages and records", []any{f.Count(`SELECT COUNT(*) FROM {parked}`), f.Count(`SELECT COUNT(*) FROM {inbox}`)}, "[0 1]")
+	})
+}
+
+func TestConsumerOpensInASchema(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		cfg := consumer.Config{Name: "jobs", Outbox: &outbox.Config{Schema: f.Tables.Schema, Lanes: 3}}
+		_, err := consumer.Open(t.Context(), f.Open(dsns.With(f.DSN, "default_transaction_read_only", "on")), postgres.New(), cfg)
+		f.Says(err, "`outbox migrate --schema ", " --prefix jobs --lanes 3`")
+		_, err = consumer.Open(t.Context(), f.DB, postgres.New(), cfg)
+		f.OK(err)
+		f.Is("lanes", f.Count(`SELECT count(*) FROM {schema}.jobs_lane`), 3)
 	})
 }

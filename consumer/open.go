@@ -1,0 +1,77 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/startup"
+)
+
+// Open returns a consumer with its own outbox in db. The tables have cfg.Name as their prefix. Open
+// creates them if they are missing or too old. No producer may use that prefix. cfg.Outbox has the outbox's settings.
+func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Consumer, error) {
+	o, err := cfg.newOutbox(db, d)
+	if err != nil {
+		return nil, fmt.Errorf("open consumer: %w", err)
+	}
+	cfg.Relay.InboxRetention = cmp.Or(cfg.Relay.InboxRetention, inboxRetention)
+	c, err := New(o, cfg)
+	if err != nil {
+		return nil, err
+	}
+	prepare := func(try context.Context) error {
+		err := o.Check(try)
+		needsMigration := errors.Is(err, outbox.ErrNotReady) && !errors.Is(err, outbox.ErrMoved)
+		if !needsMigration {
+			return err
+		}
+		if _, err := o.Migrate(ctx); err != nil { // it may take longer than a try
+			return fmt.Errorf("cannot create or upgrade its tables; their owner can run `%s`: %w", cfg.migrateCommand(o), err)
+		}
+		return o.Check(ctx)
+	}
+	if err := startup.Try(ctx, cfg.Relay.WaitForDatabase, d, prepare, startup.Warn(ctx, cmp.Or(cfg.Logger, slog.Default()))); err != nil {
+		return nil, fmt.Errorf("open consumer: %w", err)
+	}
+	return c, nil
+}
+
+// newOutbox returns the outbox of [Open].
+func (c Config) newOutbox(db *sql.DB, d dialect.Dialect) (*outbox.Outbox, error) {
+	if strings.EqualFold(c.Name, outbox.DefaultPrefix) {
+		return nil, fmt.Errorf("%w: Config.Name %q is the prefix of outgoing messages: name the consumer after its service", outbox.ErrInvalid, c.Name)
+	}
+	var settings outbox.Config
+	blame := "Config.Name is the tables' prefix"
+	if c.Outbox != nil {
+		settings = *c.Outbox
+		blame = "Config.Outbox, with Config.Name as its prefix"
+	}
+	if settings.Prefix != "" && settings.Prefix != c.Name {
+		return nil, fmt.Errorf("%w: Config.Outbox.Prefix is %q, but the tables are named after Config.Name: leave it empty, or use New", outbox.ErrInvalid, settings.Prefix)
+	}
+	settings.Prefix = c.Name
+	settings.Logger = cmp.Or(settings.Logger, c.Logger)
+	o, err := outbox.New(db, d, settings)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", blame, err)
+	}
+	return o, nil
+}
+
+// migrateCommand returns the command that creates the tables of o.
+func (c Config) migrateCommand(o *outbox.Outbox) string {
+	command := "outbox migrate" + shell.Selector(o.Tables())
+	if c.Outbox != nil && c.Outbox.Lanes != 0 {
+		command += fmt.Sprintf(" --lanes %d", c.Outbox.Lanes)
+	}
+	return command
+}
