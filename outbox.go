@@ -32,11 +32,7 @@ type Config struct {
 	Limits Limits
 	// Inject adds headers from the caller's context to every message enqueued,
 	// for example traceparent. A message's own header of the same name wins.
-	// With OpenTelemetry:
-	//
-	//	func(ctx context.Context, headers map[string]string) {
-	//		otel.GetTextMapPropagator().Inject(ctx, propagation.MapCarrier(headers))
-	//	}
+	// With OpenTelemetry, use the method Inject of a telemetry.Config.
 	Inject func(ctx context.Context, headers map[string]string)
 	// Notify makes [Outbox.Wake] also signal relays in other processes. The signal uses a
 	// separate connection after the commit and may combine several wake-ups. The engine's

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
@@ -309,4 +310,42 @@ func TestReceiverMetrics(t *testing.T) {
 	}
 	gauges(0, 0, 0)
 	absent(t, m, "outbox.receiver.waiting")
+}
+
+// A background job joins its request's trace. It gets the baggage only if the propagator has that.
+func TestJobKeepsItsTrace(t *testing.T) {
+	both := propagation.NewCompositeTextMapPropagator(propagation.TraceContext{}, propagation.Baggage{})
+	for want, propagator := range map[string]propagation.TextMapPropagator{"": nil, "tenant=acme": both} {
+		traces := telemetry.Config{TracerProvider: sdktrace.NewTracerProvider(), Propagator: propagator}
+		c, err := consumer.Open(t.Context(), outboxtest.New(t, outbox.Config{}).DB(), sqlite.New(), consumer.Config{
+			Name: "jobs", Outbox: &outbox.Config{Inject: traces.Inject}, Relay: relay.Config{UntilEmpty: true},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		job := outbox.Event[int]{Topic: "jobs", Type: "mail.requested"}
+		var gotTrace trace.TraceID
+		var got string
+		consumer.Handle(c, job, func(ctx context.Context, _ *sql.Tx, _ int) error {
+			gotTrace, got = trace.SpanContextFromContext(ctx).TraceID(), baggage.FromContext(ctx).String()
+			return nil
+		})
+		stop, err := telemetry.WatchConsumer(c, traces)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx := both.Extract(t.Context(), propagation.MapCarrier{"baggage": "tenant=acme"})
+		ctx, request := traces.TracerProvider.Tracer("shop").Start(ctx, "request")
+		err = c.Outbox().InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+			_, err := job.Enqueue(ctx, c.Outbox(), tx, "k", 1)
+			return err
+		})
+		request.End()
+		if err := errors.Join(err, c.Run(t.Context()), stop()); err != nil {
+			t.Fatal(err)
+		}
+		if wantTrace := request.SpanContext().TraceID(); gotTrace != wantTrace || got != want {
+			t.Errorf("the job has the trace %s and the baggage %q, want %s and %q", gotTrace, got, wantTrace, want)
+		}
+	}
 }

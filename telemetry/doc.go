@@ -13,12 +13,12 @@
 //
 // # Traces
 //
-// If a message's headers carry a trace context (see outbox.Config.Inject), each publish
+// If a message's headers carry a trace context (see [Config.Inject]), each publish
 // attempt becomes a child of the span that enqueued it. Other messages get no span. A
 // batch gets its own span, linked to and from those of its messages. The relay leaves
 // the headers unchanged, so consumers' spans also join the producer's trace, and the
 // relay's spans have kind client. Each attempt of a consumer's handler gets a span of kind
-// consumer, in the producer's trace if there is one.
+// consumer, in the producer's trace if there is one. If you trace your SQL driver, see [ChildSpansOnly].
 //
 // # Metrics
 //

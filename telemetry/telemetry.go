@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -32,8 +33,8 @@ type Config struct {
 	TracerProvider trace.TracerProvider
 	// MeterProvider makes the instruments. Default: the global one.
 	MeterProvider metric.MeterProvider
-	// Propagator extracts a message's trace context from its headers. Default: W3C
-	// traceparent.
+	// Propagator reads a message's trace context from its headers, and [Config.Inject] writes it with the same one. For
+	// baggage, use one that includes [propagation.Baggage]. Default: W3C traceparent only.
 	Propagator propagation.TextMapPropagator
 	// Outbox is the value of the attribute "outbox" on all metrics and spans. Set it if a process
 	// serves several outboxes. Default: none, or with [WatchConsumer] the consumer's name.
@@ -75,9 +76,7 @@ func (c Config) withDefaults() (Config, error) {
 	var errs []error
 	c.TracerProvider = cmp.Or(c.TracerProvider, otel.GetTracerProvider())
 	c.MeterProvider = cmp.Or(c.MeterProvider, otel.GetMeterProvider())
-	if c.Propagator == nil {
-		c.Propagator = propagation.TraceContext{}
-	}
+	c.Propagator = c.propagator()
 	c.System = cmp.Or(c.System, defaultSystem)
 	if c.Destination == nil {
 		c.Destination = func(topic string) string { return topic }
@@ -98,6 +97,18 @@ func (c Config) withDefaults() (Config, error) {
 		return c, fmt.Errorf("%w: %w", outbox.ErrInvalid, err)
 	}
 	return c, nil
+}
+
+// Inject copies the trace context of ctx into a message's headers. Use it as outbox.Config.Inject.
+func (c Config) Inject(ctx context.Context, headers map[string]string) {
+	c.propagator().Inject(ctx, propagation.MapCarrier(headers))
+}
+
+func (c Config) propagator() propagation.TextMapPropagator {
+	if c.Propagator == nil {
+		return propagation.TraceContext{}
+	}
+	return c.Propagator
 }
 
 func (c Config) meter() meter {

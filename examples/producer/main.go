@@ -20,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox/publish/file"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
+	"github.com/outbox-suite/outbox/telemetry"
 )
 
 func main() {
@@ -42,7 +43,7 @@ func run(ctx context.Context, dsn string, publisher relay.Publisher, logger *slo
 	if _, err := db.ExecContext(ctx, schema); err != nil {
 		return err
 	}
-	box, err := outbox.New(db, sqlite.New(), outbox.Config{Inject: injectTrace})
+	box, err := outbox.New(db, sqlite.New(), outbox.Config{Inject: telemetry.Config{}.Inject})
 	if err != nil {
 		return err
 	}

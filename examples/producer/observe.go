@@ -1,19 +1,12 @@
 package main
 
 import (
-	"context"
 	"log/slog"
-
-	"go.opentelemetry.io/otel/propagation"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/telemetry"
 )
-
-func injectTrace(ctx context.Context, headers map[string]string) {
-	propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(headers))
-}
 
 // newObserver returns the value for relay.Config.Observer.
 func newObserver(box *outbox.Outbox, logger *slog.Logger) (relay.Observer, error) {
