@@ -203,7 +203,7 @@ type Publisher struct {
 // port is 9092. It does not wait for a broker: messages are [relay.Unavailable] whenever none
 // is reachable. Options set credentials, TLS and compression ([kgo.ProducerBatchCompression],
 // snappy by default). They cannot override this package's settings, such as acknowledgements
-// and batching.
+// and batching. Connect ignores [kgo.RecordPartitioner]: set [Config.Partitioner] instead.
 func Connect(brokers string, cfg Config, options ...kgo.Opt) (*Publisher, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {

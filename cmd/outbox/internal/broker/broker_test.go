@@ -111,7 +111,7 @@ func TestOptionsAreRefused(t *testing.T) {
 		"rediss://h/0?key=a":                "cert and key go together",
 
 		"kafka://h?compression=hunter2":                      "use none, gzip",
-		"kafka://h?partitioner=hunter2":                      "use murmur2 or crc32",
+		"kafka://h?partitioner=hunter2":                      "use murmur2, crc32 or fnv1a",
 		"kafka://h?missing_grace=hunter2":                    "give a duration",
 		"kafka://h?sasl=hunter2":                             "oauthbearer or aws-msk-iam",
 		"kafka://h?token_file=f":                             "need sasl=oauthbearer",
