@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -14,11 +15,11 @@ import (
 // script with the argument that downloads the server.
 func New(name, download string) func(testing.TB) string {
 	get := sync.OnceValues(func() (string, error) {
-		module, err := exec.CommandContext(context.Background(), "go", "env", "GOMOD").Output()
+		root, err := exec.CommandContext(context.Background(), "go", "list", "-m", "-f", "{{.Dir}}", "github.com/outbox-suite/outbox").Output()
 		if err != nil {
 			return "", err
 		}
-		path := filepath.Join(filepath.Dir(string(module)), "..", ".ci", name, name)
+		path := filepath.Join(strings.TrimSpace(string(root)), ".ci", name, name)
 		if out, err := exec.CommandContext(context.Background(), path, download).CombinedOutput(); err != nil { //nolint:gosec // our script
 			return "", fmt.Errorf("get %s: %w\n%s", name, err, out)
 		}
