@@ -3,7 +3,7 @@
 .PHONY: help test compile test-all examples grammar engine suite conformance lint vuln fuzz bench microbench docs verify
 
 TOOL := go tool -modfile="$(CURDIR)/.ci/tools/go.mod"
-MODULES := examples/codecs examples/engine examples/embedding examples/tracing bench/peers bench/clouds
+MODULES := examples/codecs examples/engine examples/embedding examples/tracing examples/watermill bench/peers bench/clouds
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
