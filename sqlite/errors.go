@@ -14,7 +14,7 @@ import (
 )
 
 // Classify implements [dialect.Dialect]. It follows https://www.sqlite.org/rescode.html and
-// the driver's source.
+// the drivers' source.
 func (Dialect) Classify(err error) dialect.Class {
 	switch {
 	case err == nil, errors.Is(err, dialect.ErrConstraint):
@@ -34,19 +34,6 @@ func (Dialect) Classify(err error) dialect.Class {
 // Misconfigured reports whether err says that the file cannot be opened. A relay or receiver
 // does not wait for that at its start.
 func (Dialect) Misconfigured(err error) bool { return resultCode(err)&0xff == code.SQLITE_CANTOPEN }
-
-// resultCode returns the extended result code in err, or 0. Forks of the driver have
-// their own error types, so it looks for a Code method and for the code in the text.
-func resultCode(err error) int {
-	var e interface {
-		error
-		Code() int
-	}
-	if errors.As(err, &e) && strings.Contains(e.Error(), fmt.Sprintf(" (%d)", e.Code())) {
-		return e.Code()
-	}
-	return 0
-}
 
 // These remedies are error values, so that hint can check with errors.Is whether it has already added one.
 var (
@@ -77,7 +64,9 @@ func (s *store) insertError(err error) error {
 		return hint(err)
 	}
 	for _, table := range []string{"{ready}", "{parked}"} {
-		if strings.Contains(fold(err.Error()), "failed: "+fold(s.bare(table))+".id (") {
+		// Only modernc's driver and its forks add the code in parentheses.
+		text, id := fold(err.Error()), "failed: "+fold(s.bare(table))+".id"
+		if strings.HasSuffix(text, id) || strings.Contains(text, id+" (") {
 			return err
 		}
 	}
