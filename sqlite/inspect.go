@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -15,7 +16,7 @@ import (
 )
 
 // Inspect implements [dialect.Schema]. It checks one connection of the pool, and tests that
-// the file is writable with a write that it rolls back.
+// the file is writable with a write that it rolls back. It does not wait for other writers.
 func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection, error) {
 	var in diagnose.Report
 	err := s.read(ctx, db, func(tx *sql.Tx) error {
@@ -29,8 +30,8 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 	}
 	s.Inspected(in.Version)
 	if in.Version > 0 {
-		err := s.write(ctx, db, func(tx *sql.Tx) error {
-			if in.Schema != "" && deferred(ctx, tx) {
+		err := s.tryWrite(ctx, db, func(tx *sql.Tx) error {
+			if in.Schema != "" && !single(db) && deferred(ctx, tx) {
 				in.Warnf("the pool begins deferred transactions, so one that reads before it writes " +
 					"fails with SQLITE_BUSY whenever a relay writes: add _txlock=immediate to the DSN, or use sqlite.Open")
 			}
@@ -56,6 +57,12 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 func deferred(ctx context.Context, tx *sql.Tx) bool {
 	_, err := tx.ExecContext(ctx, `PRAGMA main.wal_checkpoint(NOOP)`)
 	return err == nil
+}
+
+// single reports whether db is a pool of one connection, whose transactions cannot overlap.
+func single(db dialect.DB) bool {
+	pool, ok := db.(*sql.DB)
+	return ok && pool.Stats().MaxOpenConnections == 1
 }
 
 // errProbed rolls back the test write. It never leaves the package.
@@ -88,12 +95,18 @@ func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, in *diagnose.Rep
 	}
 	// In WAL mode NORMAL syncs at checkpoints only.
 	if names := []string{"OFF", "NORMAL"}; file != "" && synchronous < len(names) {
-		in.NotDurable("synchronous is "+names[synchronous], "set _synchronous=FULL in the DSN, for producers too")
+		in.NotDurable("synchronous is "+names[synchronous], setInDSN("synchronous", "FULL")+", for producers too")
 	}
 	if timeout == 0 {
-		in.Problemf("busy_timeout is 0, so concurrent writes fail at once: set _busy_timeout in the DSN, for example to 10000")
+		in.Problemf("busy_timeout is 0, so concurrent writes fail at once: %s", setInDSN("busy_timeout", "10000"))
 	}
 	return nil
+}
+
+// setInDSN says how to set a pragma. It gives both spellings, because a driver ignores the wrong one, and a wrapper
+// may hide the driver.
+func setInDSN(pragma, value string) string {
+	return fmt.Sprintf("set _%[1]s=%[2]s in the DSN, or _pragma=%[1]s(%[2]s) with ncruces's or glebarez's driver", pragma, value)
 }
 
 // realPath resolves the links in an absolute path, which not every driver does.

@@ -51,6 +51,15 @@ func TestInspectWarnsOfDeferredTransactions(t *testing.T) {
 	}
 }
 
+func TestOneConnectionMayDefer(t *testing.T) {
+	f := fresh(t, 1)
+	f.DB = openDSN(t, f.DSN+"?"+patient)
+	for size, want := range map[int][]string{1: nil, 2: {"_txlock=immediate"}} {
+		f.DB.SetMaxOpenConns(size)
+		f.findings(f.Inspect().Warnings, want...)
+	}
+}
+
 func TestRelaxedDurabilityWarns(t *testing.T) {
 	f := fresh(t, 1)
 	for level, want := range map[string][]string{

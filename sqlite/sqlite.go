@@ -1,4 +1,5 @@
-// Package sqlite is the SQLite engine of the outbox, on modernc.org/sqlite.
+// Package sqlite is the SQLite engine of the outbox. [Open] uses modernc.org/sqlite. The engine also
+// works on a pool from mattn's, ncruces's or glebarez's driver; docs/produce/pools.md gives their DSNs.
 //
 //	db, err := sqlite.Open("app.db")
 //

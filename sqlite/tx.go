@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"time"
 
+	code "modernc.org/sqlite/lib"
+
 	"github.com/outbox-suite/outbox/dialect"
 )
 
@@ -36,20 +38,54 @@ func (s *store) write(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) err
 	return hint(s.transaction(ctx, db, f))
 }
 
-// transaction is like [store.write], for a caller that already holds the store's lock.
+// transaction is like [store.write], but does not take the store's lock.
 func (s *store) transaction(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) error {
-	tx, end, err := begin(ctx, db)
+	tx, conn, err := begin(ctx, db)
 	if err != nil {
 		return err
 	}
-	defer end()
+	if conn != nil {
+		defer func() { _ = conn.Close() }()
+	}
+	defer rollback(tx)
 	if err := f(tx); err != nil {
-		return err
+		return ended(ctx, err)
 	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return ended(ctx, tx.Commit())
+	err = tx.Commit()
+	if conn != nil && resultCode(err) != code.SQLITE_OK {
+		rollbackOn(ctx, conn) // glebarez's driver keeps the transaction and its lock
+	}
+	return ended(ctx, err)
+}
+
+// tryWrite is like [store.write], but on a pool it fails at once if another writer has the lock.
+func (s *store) tryWrite(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) error {
+	pool, ok := db.(*sql.DB)
+	if !ok {
+		return s.write(ctx, db, f)
+	}
+	conn, err := pool.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	ctx = context.WithoutCancel(ctx) // nothing below waits
+	patience, err := busyTimeoutOf(ctx, conn)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if setBusyTimeout(ctx, conn, patience) != nil {
+			retire(conn)
+		}
+	}()
+	if err := setBusyTimeout(ctx, conn, 0); err != nil {
+		return err
+	}
+	return hint(s.transaction(ctx, conn, f))
 }
 
 // attemptTimeout is how long one attempt waits for the write lock. SQLite backs off from 1 ms to
@@ -57,32 +93,30 @@ func (s *store) transaction(ctx context.Context, db dialect.DB, f func(tx *sql.T
 const attemptTimeout = 50 * time.Millisecond
 
 // begin starts a write transaction. It waits up to the connection's busy_timeout, which it
-// restores before returning. end rolls back an uncommitted transaction and releases the
-// connection.
-func begin(ctx context.Context, db dialect.DB) (tx *sql.Tx, end func(), err error) {
+// restores before returning. If db is a pool, the caller must close conn; otherwise conn is nil.
+func begin(ctx context.Context, db dialect.DB) (tx *sql.Tx, conn *sql.Conn, err error) {
 	pool, ok := db.(*sql.DB)
 	if !ok { // a custom DB begins in its own way
 		tx, err = db.BeginTx(ctx, nil)
-		return tx, func() { rollback(tx) }, err
+		return tx, nil, err
 	}
-	conn, err := pool.Conn(ctx)
+	conn, err = pool.Conn(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	tx, err = beginOn(ctx, conn)
 	if err != nil {
 		_ = conn.Close()
-		return nil, nil, err
+		return nil, nil, ended(ctx, err)
 	}
-	return tx, func() { rollback(tx); _ = conn.Close() }, nil
+	return tx, conn, nil
 }
 
 func beginOn(ctx context.Context, conn *sql.Conn) (*sql.Tx, error) {
-	var ms int64
-	if err := conn.QueryRowContext(ctx, "PRAGMA busy_timeout").Scan(&ms); err != nil {
+	patience, err := busyTimeoutOf(ctx, conn)
+	if err != nil {
 		return nil, err
 	}
-	patience := time.Duration(ms) * time.Millisecond
 	if patience <= attemptTimeout {
 		return conn.BeginTx(ctx, nil)
 	}
@@ -93,7 +127,7 @@ func beginOn(ctx context.Context, conn *sql.Conn) (*sql.Tx, error) {
 	// attempts, and later statements use it.
 	ask := func() (*sql.Tx, error) { return conn.BeginTx(context.WithoutCancel(ctx), nil) }
 	var tx *sql.Tx
-	err := setBusyTimeout(ctx, conn, attemptTimeout) // may take effect even if it fails
+	err = setBusyTimeout(ctx, conn, attemptTimeout) // may take effect even if it fails
 	if err == nil {
 		tx, err = ask()
 	}
@@ -111,15 +145,20 @@ func beginOn(ctx context.Context, conn *sql.Conn) (*sql.Tx, error) {
 		err = ctx.Err()
 	}
 	if failed := setBusyTimeout(context.WithoutCancel(ctx), conn, patience); failed != nil {
-		// A connection left with the short timeout would fail the application's
-		// transactions.
 		if err == nil {
 			rollback(tx)
 		}
-		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
+		retire(conn)
 		return nil, errors.Join(err, failed)
 	}
 	return tx, err
+}
+
+// busyTimeoutOf returns how long a connection waits for other writers.
+func busyTimeoutOf(ctx context.Context, conn *sql.Conn) (time.Duration, error) {
+	var ms int64
+	err := conn.QueryRowContext(ctx, "PRAGMA busy_timeout").Scan(&ms)
+	return time.Duration(ms) * time.Millisecond, err
 }
 
 // setBusyTimeout sets how long a connection waits for other writers.
@@ -128,33 +167,23 @@ func setBusyTimeout(ctx context.Context, conn *sql.Conn, patience time.Duration)
 	return err
 }
 
-// read runs f on one snapshot, without a lock. In a shared cache, read_uncommitted would show
-// messages that may yet roll back, so read turns it off meanwhile.
-func (s *store) read(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) error {
-	tx, err := db.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
-	if err != nil {
-		return err
-	}
-	defer rollback(tx)
-	var dirty bool
-	if err := tx.QueryRowContext(ctx, "PRAGMA read_uncommitted").Scan(&dirty); err != nil {
-		return ended(ctx, err)
-	}
-	if dirty {
-		if _, err := tx.ExecContext(ctx, "PRAGMA read_uncommitted = 0"); err != nil {
-			return ended(ctx, err)
-		}
-		defer func() { _, _ = tx.ExecContext(ctx, "PRAGMA read_uncommitted = 1") }() // if this fails, the setting stays off, which is safe
-	}
-	return ended(ctx, f(tx))
-}
+// retire closes a connection whose short timeout or open transaction would fail the application's transactions.
+func retire(conn *sql.Conn) { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }
 
 // rollback ends a transaction, unless it has ended already.
 func rollback(tx *sql.Tx) { _ = tx.Rollback() }
 
-// ended reports ctx's error if ctx ended the transaction.
+// rollbackOn ends a transaction that database/sql does not know of, if there is one.
+func rollbackOn(ctx context.Context, conn *sql.Conn) {
+	_, err := conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
+	if err != nil && resultCode(err) != code.SQLITE_ERROR { // that code means that there is none
+		retire(conn)
+	}
+}
+
+// ended reports ctx's error if ctx ended the transaction or a statement. ncruces's driver only says "interrupted".
 func ended(ctx context.Context, err error) error {
-	if errors.Is(err, sql.ErrTxDone) && ctx.Err() != nil {
+	if ctx.Err() != nil && (errors.Is(err, sql.ErrTxDone) || resultCode(err) == code.SQLITE_INTERRUPT) {
 		return ctx.Err()
 	}
 	return err
