@@ -66,6 +66,9 @@ func (t *trial) openSnapshot() (end func()) {
 		if level == sql.LevelSerializable && !t.othersMayWrite() {
 			break
 		}
+		if t.target.Dialect.Capabilities().SingleWriter && t.writeLocked() {
+			t.skip(gap("the driver's read-only transactions take the write lock", byHand("polls beside an open snapshot")))
+		}
 		sees := func() bool {
 			now, err := t.rows(tx)
 			t.must(err, "read in the snapshot")
@@ -91,6 +94,16 @@ func (t *trial) openSnapshot() (end func()) {
 	}
 	t.skip(gap("no isolation level keeps a snapshot and lets others write", "allow snapshots on the server, and run again while it is idle"))
 	return nil
+}
+
+// writeLocked reports whether a lock keeps a transaction from beginning.
+func (t *trial) writeLocked() bool {
+	tx, err := t.db.BeginTx(t.ctx, nil)
+	if err != nil {
+		return classOf(t.target.Dialect, err) == dialect.Conflict
+	}
+	_ = tx.Rollback()
+	return false
 }
 
 // beginAt begins a reader's transaction. Some drivers refuse ReadOnly, and some accept an isolation

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 
 	"modernc.org/sqlite"
 
@@ -21,7 +22,7 @@ func (*store) Reads(_ context.Context, conn *sql.Conn, _ string, do func()) (int
 		err = conn.Raw(func(raw any) error {
 			counters, ok := pool.ConnAs[sqlite.DBStatus](raw)
 			if !ok {
-				return errors.New("the driver does not count pages")
+				return fmt.Errorf("only modernc's driver counts pages: %w", errors.ErrUnsupported)
 			}
 			hits, _, hitErr := counters.Status(sqlite.DBStatusCacheHit, false)
 			misses, _, missErr := counters.Status(sqlite.DBStatusCacheMiss, false)
