@@ -3,7 +3,7 @@
 .PHONY: help test compile test-all examples grammar engine suite conformance lint vuln fuzz bench microbench docs verify
 
 TOOL := go tool -modfile="$(CURDIR)/.ci/tools/go.mod"
-MODULES := examples/codecs examples/engine examples/embedding examples/tracing examples/watermill bench/peers bench/clouds
+MODULES := examples/codecs examples/engine examples/embedding examples/tracing examples/watermill bench/peers bench/clouds test/sqlitedrivers
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -30,7 +30,7 @@ compile:
 test-all: compile ## all tests with the race detector, on every available server
 	export OUTBOX_LONG=$(LONG) GORACE=atexit_sleep_ms=0 GOFLAGS="$$(go env GOFLAGS) $(RACE) -vet=off -count=1 -timeout=$(if $(OUTBOX_FULL),5h,50m) -p=2 $(value TESTFLAGS)"; $(call go,test,$(if $(JSON),-json))
 
-examples: ## vet and test the other modules: examples and peers
+examples: ## vet and test the other modules: examples, peers and drivers
 	for m in $(MODULES); do (cd $$m && go vet ./... && OUTBOX_LONG=1 go test -count=1 $(TESTFLAGS) ./...) || exit 1; done
 
 grammar: ## check the statements of SQL Server and Oracle without a server
