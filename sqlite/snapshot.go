@@ -36,14 +36,17 @@ func (s *store) read(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) erro
 // mattn's driver ignores ReadOnly and takes the write lock. A wrapper may hide that driver, so snapshot
 // sends its own BEGIN to all but modernc's.
 func snapshot(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) error {
-	if !otherDriver(db) {
-		return readOnly(ctx, db, f)
-	}
 	conn, release, err := sqlstore.Pin(ctx, db)
 	if err != nil {
 		return err
 	}
 	defer release()
+	switch {
+	case conn == nil: // a custom DB begins in its own way
+		return readOnly(ctx, db, f)
+	case isModernc(conn):
+		return readOnly(ctx, conn, f)
+	}
 	lasting := context.WithoutCancel(ctx) // an interrupt could leave the transaction open
 	_, err = conn.ExecContext(lasting, "BEGIN DEFERRED")
 	if resultCode(err) == code.SQLITE_ERROR { // a wrapper for tests may keep everything in one transaction
@@ -56,21 +59,13 @@ func snapshot(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) erro
 	return astx.Run(ctx, conn, f)
 }
 
-// otherDriver reports whether db is a pool or a connection whose driver is not modernc's.
-func otherDriver(db dialect.DB) bool {
-	var modernc bool
-	switch db := db.(type) {
-	case *sql.DB:
-		_, modernc = db.Driver().(*sqlite.Driver)
-	case *sql.Conn:
-		_ = db.Raw(func(raw any) error {
-			_, modernc = raw.(sqlite.DBStatus)
-			return nil
-		})
-	default:
-		return false // a custom DB begins in its own way
-	}
-	return !modernc
+// isModernc reports whether conn comes straight from modernc's driver.
+func isModernc(conn *sql.Conn) (is bool) {
+	_ = conn.Raw(func(raw any) error {
+		_, is = raw.(sqlite.DBStatus)
+		return nil
+	})
+	return is
 }
 
 // readOnly runs f in the driver's own read-only transaction.
