@@ -66,6 +66,9 @@ func (r *receipts) flush(ctx context.Context) {
 		// A stricter level would lock the gaps of missing receipts, and block the receiver.
 		opts := &sql.TxOptions{Isolation: sql.LevelReadCommitted}
 		o := r.consumer.outbox
+		if o.Dialect().Capabilities().SingleWriter {
+			opts = nil // it locks no gaps, and its driver may refuse the level
+		}
 		err := sqltx.Run(ctx, o.Dialect(), o.DB(), opts, func(ctx context.Context, tx *sql.Tx) error { return r.delete(ctx, tx, part) })
 		if err != nil {
 			return
