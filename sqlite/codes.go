@@ -3,16 +3,15 @@ package sqlite
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"strings"
+
+	code "modernc.org/sqlite/lib"
 )
 
-// resultCode returns the extended result code in err, or 0.
-//
-// Importing another driver would link it into every program, so resultCode goes by the shape of each driver's errors.
-// SQLite's words would not do: a handler may quote them, and a trigger chooses its own.
+// resultCode returns the extended result code in err, or 0. modernc's driver and its forks have a Code method, and
+// repeat the code in the text. Importing any other driver would link it into every program, so its text must do.
 func resultCode(err error) int {
-	var e interface { // modernc's driver and its forks
+	var e interface {
 		error
 		Code() int
 	}
@@ -22,42 +21,67 @@ func resultCode(err error) int {
 	return findCode(err)
 }
 
-// findCode returns the first code of another driver in err's tree, or 0.
+// words lists how SQLite's messages begin. The first match counts. ncruces's driver puts the code's own text before them.
+var words = []struct {
+	prefix string
+	code   int
+}{
+	{"database is locked", code.SQLITE_BUSY},
+	{"database table is locked", code.SQLITE_LOCKED},
+	{"database schema is locked", code.SQLITE_LOCKED},
+	{"attempt to write a readonly database", code.SQLITE_READONLY},
+	{"database or disk is full", code.SQLITE_FULL},
+	{"unable to open database file", code.SQLITE_CANTOPEN},
+	{"locking protocol", code.SQLITE_PROTOCOL},
+	{"disk I/O error", code.SQLITE_IOERR},
+	{"sqlite3: interrupted", code.SQLITE_INTERRUPT},
+	{"UNIQUE constraint failed", code.SQLITE_CONSTRAINT_UNIQUE},
+	{"sqlite3: constraint failed: UNIQUE", code.SQLITE_CONSTRAINT_UNIQUE},
+	{"sqlite3: constraint failed", code.SQLITE_CONSTRAINT},
+	{"CHECK constraint failed", code.SQLITE_CONSTRAINT},
+	{"NOT NULL constraint failed", code.SQLITE_CONSTRAINT},
+	{"FOREIGN KEY constraint failed", code.SQLITE_CONSTRAINT},
+	{"sqlite3: database schema has changed", code.SQLITE_SCHEMA},
+	{"sqlite3: SQL logic error", code.SQLITE_ERROR},
+	{"no such table: ", code.SQLITE_ERROR},
+	{"no such column: ", code.SQLITE_ERROR},
+	{"cannot start a transaction within a transaction", code.SQLITE_ERROR},
+	{"cannot rollback - no transaction is active", code.SQLITE_ERROR},
+}
+
+// findCode returns the code of the first error in err's tree that is a driver's, or 0.
 func findCode(err error) int {
-	if n := codeOf(reflect.ValueOf(err)); n != 0 {
+	if err == nil {
+		return 0
+	}
+	if n := codeInWords(err); n != 0 {
 		return n
 	}
-	switch err := err.(type) { //nolint:errorlint // errors.As needs the drivers' types
-	case interface{ Unwrap() error }:
-		return findCode(err.Unwrap())
-	case interface{ Unwrap() []error }:
-		for _, err := range err.Unwrap() {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		for _, err := range joined.Unwrap() {
 			if n := findCode(err); n != 0 {
 				return n
 			}
 		}
 	}
-	return 0
+	return findCode(errors.Unwrap(err))
 }
 
-// codeOf returns the code of an error from mattn's or ncruces's driver, or 0.
-func codeOf(err reflect.Value) int {
-	switch {
-	case !reflect.Indirect(err).IsValid():
+// codeInWords returns the code of an error that has a type of its own and begins with SQLite's words, or 0.
+// So a handler's error has no code if it only quotes them.
+func codeInWords(err error) int {
+	if kind := fmt.Sprintf("%T", err); strings.HasPrefix(kind, "*errors.") || strings.HasPrefix(kind, "*fmt.") {
 		return 0
-	case err.Kind() == reflect.Struct: // mattn's has a field
-		field, ok := err.Type().FieldByName("ExtendedCode")
-		if ok && len(field.Index) == 1 && field.Type.Kind() == reflect.Int && err.Type().Name() == "Error" {
-			return int(err.FieldByIndex(field.Index).Int())
+	}
+	text := fmt.Sprint(err) // a handler may return a nil pointer, whose Error panics
+	bare := strings.TrimPrefix(text, "sqlite3: ")
+	for _, w := range words {
+		if strings.HasPrefix(text, w.prefix) || strings.HasPrefix(bare, w.prefix) {
+			return w.code
 		}
-		return 0
 	}
-	// ncruces's is a code, or has a method that returns one.
-	if method := err.MethodByName("ExtendedCode"); method.IsValid() && method.Type().NumIn() == 0 && method.Type().NumOut() == 1 {
-		err = method.Call(nil)[0]
-	}
-	if err.CanUint() && err.Type().Name() == "ExtendedErrorCode" {
-		return int(err.Uint()) //nolint:gosec // it has 16 bits
+	if strings.HasPrefix(text, "table ") && strings.Contains(text, " has no column named ") {
+		return code.SQLITE_ERROR
 	}
 	return 0
 }

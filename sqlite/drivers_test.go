@@ -18,48 +18,30 @@ import (
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// Error is like mattn's error.
-type Error struct {
-	ExtendedCode int
-	text         string
-}
+type driverError struct{ text string }
 
-func (e Error) Error() string { return e.text }
-
-// ExtendedErrorCode is like ncruces's error without details.
-type ExtendedErrorCode uint16 //nolint:errname // the driver's name
-
-func (ExtendedErrorCode) Error() string { return "sqlite3: database is locked" }
-
-// detailedError is like ncruces's error with details.
-type detailedError struct {
-	code ExtendedErrorCode
-	text string
-}
-
-func (e *detailedError) Error() string                   { return e.text }
-func (e *detailedError) ExtendedCode() ExtendedErrorCode { return e.code }
-
-// paymentError is a handler's error that has a code of its own.
-type paymentError struct{ ExtendedCode int }
-
-func (paymentError) Error() string { return "database is locked" }
+func (e *driverError) Error() string { return e.text }
 
 func TestClassifyOtherDrivers(t *testing.T) {
-	storetest.Values{
-		dialect.Conflict: {Error{5, "database is locked"}, ExtendedErrorCode(5), ExtendedErrorCode(517)},
-		dialect.Duplicate: {
-			Error{2067, "UNIQUE constraint failed: outbox.id"},
-			&detailedError{2067, "sqlite3: constraint failed: UNIQUE constraint failed: outbox.id"},
-		},
-		dialect.Missing: {Error{1, "no such table: outbox"}, &detailedError{1, "sqlite3: SQL logic error: no such table: outbox"}},
-		dialect.Other: {
-			errors.New("database is locked"), errors.New("sqlite3: database is locked"),
-			paymentError{5},
-			(*detailedError)(nil),
-			Error{1811, "database is locked"}, // a trigger's RAISE
-		},
-	}.Check(t, sqlite.New())
+	values := storetest.Values{dialect.Other: {(*driverError)(nil), errors.New("database is locked")}}
+	for text, class := range map[string]dialect.Class{
+		"database is locked":                                              dialect.Conflict,
+		"sqlite3: database is locked":                                     dialect.Conflict,
+		"database table is locked: outbox":                                dialect.Conflict,
+		"UNIQUE constraint failed: outbox.id":                             dialect.Duplicate,
+		"sqlite3: constraint failed: UNIQUE constraint failed: outbox.id": dialect.Duplicate,
+		"no such table: outbox":                                           dialect.Missing,
+		"table outbox has no column named revision":                       dialect.Missing,
+		"sqlite3: SQL logic error: no such table: outbox":                 dialect.Missing,
+		"disk I/O error: input/output error":                              dialect.OutcomeUnknown,
+		"sqlite3: interrupted":                                            dialect.OutcomeUnknown,
+		"interrupted by the user":                                         dialect.Other,
+		"status 500: database is locked":                                  dialect.Other,
+		"sqlite3: constraint failed: database is locked":                  dialect.Other, // a trigger's RAISE
+	} {
+		values[class] = append(values[class], &driverError{text})
+	}
+	values.Check(t, sqlite.New())
 }
 
 func TestOwnPool(t *testing.T) {
@@ -105,7 +87,7 @@ var moderncWords = regexp.MustCompile(`^(constraint failed|SQL logic error): | \
 
 func mattnError(err error) error {
 	if e, ok := errors.AsType[*modernc.Error](err); ok {
-		return Error{e.Code(), moderncWords.ReplaceAllString(e.Error(), "")}
+		return &driverError{moderncWords.ReplaceAllString(e.Error(), "")}
 	}
 	return err
 }

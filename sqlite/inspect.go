@@ -16,7 +16,7 @@ import (
 )
 
 // Inspect implements [dialect.Schema]. It checks one connection of the pool, and tests that
-// the file is writable with a write that it rolls back. It does not wait for other writers.
+// the file is writable with a write that it rolls back.
 func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection, error) {
 	var in diagnose.Report
 	err := s.read(ctx, db, func(tx *sql.Tx) error {
@@ -30,7 +30,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 	}
 	s.Inspected(in.Version)
 	if in.Version > 0 {
-		err := s.tryWrite(ctx, db, func(tx *sql.Tx) error {
+		err := s.write(ctx, db, func(tx *sql.Tx) error {
 			if in.Schema != "" && !single(db) && deferred(ctx, tx) {
 				in.Warnf("the pool begins deferred transactions, so one that reads before it writes " +
 					"fails with SQLITE_BUSY whenever a relay writes: add _txlock=immediate to the DSN, or use sqlite.Open")

@@ -8,6 +8,7 @@ import (
 	code "modernc.org/sqlite/lib"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/sqlite/internal/astx"
 )
@@ -59,10 +60,10 @@ func snapshot(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) erro
 	return astx.Run(ctx, conn, f)
 }
 
-// isModernc reports whether conn comes straight from modernc's driver.
+// isModernc reports whether conn is known to come from modernc's driver.
 func isModernc(conn *sql.Conn) (is bool) {
 	_ = conn.Raw(func(raw any) error {
-		_, is = raw.(sqlite.DBStatus)
+		_, is = pool.ConnAs[sqlite.DBStatus](raw)
 		return nil
 	})
 	return is

@@ -38,7 +38,7 @@ func (s *store) write(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) err
 	return hint(s.transaction(ctx, db, f))
 }
 
-// transaction is like [store.write], but does not take the store's lock.
+// transaction is like [store.write], for a caller that already holds the store's lock.
 func (s *store) transaction(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) error {
 	tx, conn, err := begin(ctx, db)
 	if err != nil {
@@ -59,33 +59,6 @@ func (s *store) transaction(ctx context.Context, db dialect.DB, f func(tx *sql.T
 		rollbackOn(ctx, conn) // glebarez's driver keeps the transaction and its lock
 	}
 	return ended(ctx, err)
-}
-
-// tryWrite is like [store.write], but on a pool it fails at once if another writer has the lock.
-func (s *store) tryWrite(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) error {
-	pool, ok := db.(*sql.DB)
-	if !ok {
-		return s.write(ctx, db, f)
-	}
-	conn, err := pool.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close() }()
-	ctx = context.WithoutCancel(ctx) // nothing below waits
-	patience, err := busyTimeoutOf(ctx, conn)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if setBusyTimeout(ctx, conn, patience) != nil {
-			retire(conn)
-		}
-	}()
-	if err := setBusyTimeout(ctx, conn, 0); err != nil {
-		return err
-	}
-	return hint(s.transaction(ctx, conn, f))
 }
 
 // attemptTimeout is how long one attempt waits for the write lock. SQLite backs off from 1 ms to
