@@ -55,11 +55,10 @@ conformance: ## the conformance suite at full size on every engine that is there
 # absolute paths, so each folder has its own.
 LINT_VERSION := 2.12.2
 LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINT_VERSION)
+LINTED := . test internal/testing/behavior/services
 lint: export GOLANGCI_LINT_CACHE = $(shell go env GOCACHE)/outbox-lint$(CURDIR)
 lint: ## all linters, go vet among them
-	$(LINT) run --allow-serial-runners
-	cd test && $(LINT) run --allow-serial-runners
-	cd internal/testing/behavior/services && $(LINT) run --allow-serial-runners
+	for m in $(LINTED); do (cd $$m && $(LINT) run --allow-serial-runners) || exit 1; done
 
 vuln: ## check for known vulnerabilities; VULNDB may name a copy of the database
 	$(TOOL) govulncheck $(if $(VULNDB),-db=$(VULNDB)) -scan=package ./...

@@ -41,6 +41,8 @@ const repairEvery = time.Second
 
 // repairStatistics deletes misleading statistics, unless it has just looked. Claims, settles, heartbeats and purges call it.
 // A failure must not stop delivery, so only [store.inspectStatistics] reports what stays.
+//
+//nolint:forbidigo // this clock only limits how often the store looks
 func (s *store) repairStatistics(ctx context.Context, db dialect.DB) {
 	if last := s.repaired.Load(); last != nil && time.Since(*last) < repairEvery {
 		return

@@ -1,4 +1,6 @@
 // Package tracing holds the code of docs/operate/tracing.md. Its tests run the wrappers that trace SQL drivers.
+//
+//nolint:contextcheck // WatchConsumer takes no context
 package tracing
 
 import (
