@@ -96,3 +96,22 @@ func TestSharingHandlerIsCanceledWithItsTransaction(t *testing.T) {
 		}
 	})
 }
+
+func TestLockedFileCostsNoAttempt(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, consumer.Config{})
+		db := f.Outbox().DB()
+		db.SetMaxOpenConns(2)
+		writer, err := db.BeginTx(t.Context(), nil)
+		f.must(err)
+		_, err = db.ExecContext(t.Context(), "PRAGMA busy_timeout = 0")
+		f.must(err)
+		step := []relay.Message{{Message: steps("k", 1)[0]}}
+		if err := f.Publish(t.Context(), step)[0]; !relay.IsUnavailable(err) {
+			t.Errorf("got %v, want it marked as unavailable", err)
+		}
+		f.must(writer.Rollback())
+		f.must(f.Publish(t.Context(), step)[0])
+		f.want("k", "1")
+	})
+}

@@ -69,9 +69,9 @@ func (t *transaction) markError(ctx context.Context, err error) error {
 		return Unavailable(err)
 	case errors.Is(err, outbox.ErrInvalid), errors.Is(err, errors.ErrUnsupported) && handling.CallOf(ctx).Brief:
 		err = Permanent(err)
-	case failure != nil && failure.Class != dialect.Conflict:
+	case failure != nil && (failure.Class != dialect.Conflict || c.outbox.Dialect().Capabilities().SingleWriter):
 		// The database failed before the handler ran, which is not the message's fault. A conflict
-		// may be: another instance may be handling it.
+		// may be, if the engine locks rows: another instance may be handling it.
 		return Unavailable(err)
 	}
 	// A batch handler's outage is that of all its messages. Any other handler speaks only for one.
