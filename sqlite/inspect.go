@@ -33,7 +33,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 		err := s.write(ctx, db, func(tx *sql.Tx) error {
 			if in.Schema != "" && !single(db) && deferred(ctx, tx) {
 				in.Warnf("the pool begins deferred transactions, so one that reads before it writes " +
-					"fails with SQLITE_BUSY whenever a relay writes: add _txlock=immediate to the DSN, or use sqlite.Open")
+					"fails with SQLITE_BUSY whenever a relay writes: add _txlock=immediate to the DSN")
 			}
 			if _, err := tx.ExecContext(ctx, s.sql.probeWrite); err != nil {
 				return err

@@ -26,6 +26,9 @@ func init() { drivername.Restore() } //nolint:gochecknoinits // it must follow t
 // The application can share the pool. Pass &sql.TxOptions{ReadOnly: true} to BeginTx for a
 // transaction that only reads, so that it takes no lock.
 //
+// Never call Open on a file that the process also opens with another driver, such as mattn's. Two copies of
+// SQLite in one process miss each other's locks, and corrupt the file. Give the outbox that driver's pool.
+//
 // Path may also be a "file:" URI, and either may end in options, which override these
 // settings. Open ignores surrounding white space and refuses unknown options.
 //
