@@ -1,7 +1,6 @@
 package relay_test
 
 import (
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -50,7 +49,7 @@ func TestArchiveIsFull(t *testing.T) {
 	})
 }
 
-// An unknown error costs the copy only if it lasts. Then no lane waits for it, until a copy has worked again.
+// An unknown error costs the copy only if it lasts. Then no lane waits for a minute, and none whose copies still fail.
 func TestArchiveOutlastsAnUnknownError(t *testing.T) {
 	inMemory(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		var failing atomic.Bool
@@ -65,11 +64,23 @@ func TestArchiveOutlastsAnUnknownError(t *testing.T) {
 		defer stop()
 		const brief = 900 * time.Millisecond
 		for i, step := range []struct {
-			fault time.Duration
-			lost  bool
-		}{{brief, false}, {5 * time.Second, true}, {brief, true}, {brief, true}, {brief, true}, {0, false}, {brief, false}} {
+			key          string
+			after, fault time.Duration
+			lost         bool
+		}{
+			{key: "a", fault: brief},
+			{key: "a", fault: 5 * time.Second, lost: true},
+			{key: "a", after: time.Minute, fault: brief, lost: true},
+			{key: "b", fault: brief, lost: true},
+			{key: "c", fault: brief, lost: true},
+			{key: "a"},
+			{key: "a", after: 20 * time.Second, fault: brief, lost: true},
+			{key: "a"},
+			{key: "a", after: 20 * time.Second, fault: brief},
+		} {
+			time.Sleep(step.after)
 			failing.Store(step.fault > 0)
-			id := m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})[0]
+			id := m.enqueue(t, o, outbox.Message{Key: step.key})[0]
 			time.Sleep(step.fault)
 			failing.Store(false)
 			time.Sleep(5 * time.Second)

@@ -35,7 +35,8 @@ type lane struct {
 	newest int64 // the highest seq that a read of ready messages has returned
 	scout  scout
 
-	pins pins
+	pins          pins
+	archiveFailed bool // the last settle could not write to the done table
 }
 
 func (l *lane) inBackoff(now time.Time) bool { return now.Before(l.backoffUntil) }

@@ -63,7 +63,7 @@ type Relay struct {
 	size                          batchsize.Size // how many rows a read or settle may have within the server's limits
 	surfaces, purges, inboxPurges batchsize.Size
 	failover                      atomic.Bool  // an error suggests that the server has changed
-	archiveFailed                 atomic.Bool  // the last published messages were deleted without a copy in the done table
+	impatientUntil                atomic.Int64 // until when no settle waits for its copy in the done table, as time since created
 	lastDue                       atomic.Int64 // when the last message parked without a counted attempt is due, as time since created
 
 	// Only the driver uses these, apart from their atomic fields. They last from one Drain to the next.

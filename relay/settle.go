@@ -111,9 +111,6 @@ func (d *driver) settleRound(holds []*hold) {
 		defer cancel()
 		ctx = dialect.WithGuard(ctx, trail.Guard(trails...))
 		settled, err := r.engine.Rounder.SettleRound(ctx, r.db, d.cfg.Lease, d.cfg.Retention != NoRetention, lanes)
-		if err == nil && len(settled) > 0 {
-			r.archiveFailed.Store(false)
-		}
 		// A stale lane and the server's limit are no failures: each lane is settled alone next.
 		if err != nil && !errors.Is(err, dialect.ErrStale) && !batchsize.OverLimit(ctx, r.engine, err) {
 			r.settleFailed(d.work, lanes[0].Lane, 1, err)
@@ -132,7 +129,7 @@ func (d *driver) settleRound(holds []*hold) {
 }
 
 func (d *driver) settleLane(h *hold, items []*window.Item) {
-	s := &settler{relay: d.relay, lease: h.lease, trail: h.trail}
+	s := &settler{relay: d.relay, lease: h.lease, trail: h.trail, archiveFailed: h.lane.archiveFailed}
 	for _, it := range items {
 		if h.lane.pins.has(&it.Row) {
 			s.pinned = append(s.pinned, it)
@@ -153,6 +150,7 @@ func (d *driver) settleLane(h *hold, items []*window.Item) {
 func (d *driver) finishSettle(h *hold, items []*window.Item, s *settler) {
 	h.settling = false
 	h.published += accepted(s.stored)
+	h.lane.archiveFailed = s.archiveFailed
 	if s.err != nil {
 		h.unsettled += accepted(items) - accepted(s.stored)
 		d.lose(h)

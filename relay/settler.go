@@ -28,6 +28,8 @@ type settler struct {
 	// refused lists the groups of items that a constraint or the server's limit kept from being settled; see units.
 	refused      [][]*window.Item
 	refusal, err error
+	// archiveFailed reports whether the last settle had to delete its messages without copying them to the done table.
+	archiveFailed bool
 }
 
 // store settles the items. If a constraint or the server's limit refuses the settle, store splits
@@ -75,12 +77,6 @@ func (s *settler) storeInOrder(ctx context.Context, first, rest []*window.Item) 
 	return nil
 }
 
-// After an unknown error, a settle tries at least this often and this long to keep its copy in the done table.
-const (
-	briefTries = 5
-	briefWait  = time.Second
-)
-
 // record settles the items in one transaction. It retries while the lease may be ours, so that a
 // busy database causes no duplicates. Settle is idempotent, so an unknown outcome is retried too.
 // It fails on a lost lease, a stop, [dialect.ErrConstraint] or the server's limit.
@@ -90,13 +86,10 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 	for try := 1; ctx.Err() == nil && !what.Empty(); try++ {
 		err := s.once(ctx, what, r.cfg.settleTimeout(try))
 		if err == nil {
-			if published(what) > 0 {
-				r.archiveFailed.Store(false)
-			}
+			s.archiveFailed = false
 			return nil
 		}
-		archiveFailed := r.archiveFailed.Load()
-		if !archiveFailed { // if the done table failed last time, it is a likelier cause than the size
+		if !s.archiveFailed { // if the done table failed last time, it is a likelier cause than the size
 			err = r.shrink(ctx, len(items), err)
 		}
 		if errors.Is(err, errLeaseLost) || errors.Is(err, errTooLarge) {
@@ -107,20 +100,10 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 		// A Transient error, such as a full disk, is retried for the length of a lease. The server's
 		// limit is not, if an earlier settle has met the same obstacle.
 		overLimit := batchsize.OverLimit(ctx, r.engine, err)
-		metBefore := archiveFailed || slices.Contains(s.pinned, items[0])
+		metBefore := s.archiveFailed || slices.Contains(s.pinned, items[0])
 		triedEnough := time.Since(s.began) > r.cfg.Lease || overLimit && metBefore
-		var lasting bool
-		switch r.classify(err) {
-		case dialect.Missing:
-			lasting = true
-		case dialect.Other: // an error that the engine does not know may pass
-			triedBriefly := try >= briefTries && time.Since(s.began) > briefWait
-			lasting = triedBriefly || triedEnough || archiveFailed || errors.Is(err, dialect.ErrConstraint)
-		case dialect.Transient:
-			lasting = triedEnough
-		default:
-		}
-		if what.Archive && published(what) > 0 && lasting && ctx.Err() == nil {
+		lasting := r.isLasting(err) || r.classify(err) == dialect.Transient && triedEnough
+		if what.Archive && lasting && ctx.Err() == nil && (triedEnough || !s.mayPass(err, try)) {
 			err = s.withoutArchive(ctx, what, err)
 			if err == nil {
 				if overLimit {
@@ -139,19 +122,40 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 	return context.Cause(ctx)
 }
 
+// After an unknown error, a settle tries briefTries times and for briefWait to keep its copy in the done table. Once a
+// copy is dropped, no lane waits for impatientFor, so an error that only some messages cause does not slow the relay.
+const (
+	briefTries   = 5
+	briefWait    = time.Second
+	impatientFor = time.Minute
+)
+
+// mayPass reports whether err is unknown to the engine, and worth another try before the copy is dropped.
+func (s *settler) mayPass(err error, try int) bool {
+	unknown := s.relay.classify(err) == dialect.Other && !errors.Is(err, dialect.ErrConstraint)
+	if !unknown || s.archiveFailed || s.relay.impatient() {
+		return false
+	}
+	return try < briefTries || time.Since(s.began) < briefWait
+}
+
+func (r *Relay) impatient() bool {
+	return time.Since(r.created) < time.Duration(r.impatientUntil.Load())
+}
+
 // withoutArchive settles without the copy to the done table, in case only that write has failed with cause.
 func (s *settler) withoutArchive(ctx context.Context, what dialect.Settlement, cause error) error {
 	what.Archive = false
 	if err := s.once(ctx, what, s.relay.cfg.Lease); err != nil {
 		return err
 	}
-	s.relay.archiveFailed.Store(true)
-	s.relay.observe(ArchiveFailed{Lane: s.lease.Lane, Messages: published(what), Err: cause})
+	s.archiveFailed = true
+	if r := s.relay; !r.impatient() { // not extended, or passing errors could keep it impatient for ever
+		r.impatientUntil.Store(int64(time.Since(r.created) + impatientFor))
+	}
+	s.relay.observe(ArchiveFailed{Lane: s.lease.Lane, Messages: len(what.Published) + len(what.PublishedParked), Err: cause})
 	return nil
 }
-
-// published counts the published messages of a settlement.
-func published(what dialect.Settlement) int { return len(what.Published) + len(what.PublishedParked) }
 
 func (s *settler) once(ctx context.Context, what dialect.Settlement, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
