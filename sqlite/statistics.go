@@ -18,10 +18,10 @@ import (
 // statisticsSQL lists the tables that ANALYZE has created.
 const statisticsSQL = `SELECT name FROM main.sqlite_schema WHERE name IN ('sqlite_stat1', 'sqlite_stat4')`
 
-// seemSmallSQL lists the growing tables of prefix ?1 that had few rows when they were analyzed.
+// seemSmallSQL lists the tables of prefix ?1 that had few rows when they were analyzed. The plans of its other tables
+// do not depend on statistics.
 const seemSmallSQL = `
-SELECT tbl FROM main.sqlite_stat1 WHERE tbl COLLATE NOCASE IN (
-  ?1, ?1 || '_parked', ?1 || '_done', ?1 || '_inbox', ?1 || '_revision', ?1 || '_progress', ?1 || '_audit', ?1 || '_control')
+SELECT tbl FROM main.sqlite_stat1 WHERE tbl COLLATE NOCASE IN (?1, ?1 || '_parked', ?1 || '_done', ?1 || '_audit')
 GROUP BY tbl HAVING max(CAST(stat AS INTEGER)) < 1000`
 
 // misleadingSQL adds the parked table at any size, because an outage changes how many rows each key has there.
