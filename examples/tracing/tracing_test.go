@@ -26,6 +26,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
@@ -160,6 +161,24 @@ func TestPgxHandlerRuns(t *testing.T) {
 		s.enqueue(s.t.Context())
 		s.Await("the handler's commit", func() bool { return s.Count(`SELECT count(*) FROM {schema}.mail`) == 1 })
 		s.Await("a ready consumer", func() bool { return s.jobs.Ready(s.t.Context()) == nil })
+	}, "otelsql", "datadog")
+}
+
+func TestListen(t *testing.T) {
+	onPools(t, func(s *service, _ string) {
+		waker, _ := dialect.As[dialect.Waker](s.Store)
+		db := s.jobs.Outbox().DB()
+		var woken atomic.Bool
+		s.start(func(ctx context.Context) error {
+			if err := waker.Listen(ctx, db, func() { woken.Store(true) }); !woken.Load() {
+				return err
+			}
+			return nil
+		})
+		s.Await("a signal", func() bool {
+			s.OK(waker.Wake(s.t.Context(), db))
+			return woken.Load()
+		})
 	}, "otelsql", "datadog")
 }
 
