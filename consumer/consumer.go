@@ -65,7 +65,6 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -74,7 +73,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/seat"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/trail"
@@ -239,77 +237,6 @@ func (c Config) withDefaults(o *outbox.Outbox, log *slog.Logger) Config {
 		r.Observer = relay.NewLog(o, relay.LogConfig{Logger: log})
 	}
 	return c
-}
-
-// relayConfig returns the relay's settings, with as many calls as handlers may run.
-func (c *Consumer) relayConfig(ctx context.Context) relay.Config {
-	r := c.cfg.Relay
-	wanted := defaultConcurrency
-	for _, h := range c.handlers {
-		wanted = max(wanted, h.rules.Calls)
-	}
-	if c.cfg.Concurrency > 0 {
-		wanted = c.cfg.Concurrency
-		r.Workers, r.PublishConcurrency = 0, 0 // derived below
-	}
-	fit, u := c.budget.size()
-	calls := min(wanted, fit)
-	if calls < wanted && !c.outbox.Dialect().Capabilities().SingleWriter {
-		c.notes.log.InfoContext(ctx, "the pool limits how many handlers of all its consumers run at a time: enlarge it for more", "handlers", calls, "connections", u.Size)
-	}
-	if fit == math.MaxInt {
-		c.notes.log.InfoContext(ctx, "the pool has no known limit, so handlers may take all its connections: call SetMaxOpenConns, or give the dialect the pool behind the sql.DB", "handlers", calls)
-	}
-	if r.Workers == 0 {
-		r.Workers = workersFor(calls)
-		r.PublishConcurrency = cmp.Or(r.PublishConcurrency, calls/r.Workers)
-	}
-	r.PublishConcurrency = cmp.Or(r.PublishConcurrency, min(4, max(1, calls/r.Workers)))
-	return r
-}
-
-// workersFor returns the most workers that share the calls evenly with at least four each, or else 1.
-func workersFor(calls int) int {
-	workers := max(1, calls/4)
-	for calls%workers != 0 {
-		workers--
-	}
-	return workers
-}
-
-// Run receives and handles messages until ctx ends. Then it lets running handlers finish within
-// relay.Config.Grace, and returns nil. It returns an error only at the start, for example if
-// the database is not ready. It logs later failures and goes on.
-func (c *Consumer) Run(ctx context.Context) error {
-	if len(c.handlers) == 0 {
-		return fmt.Errorf("consumer: %w: it has no handlers: call Handle before Run", outbox.ErrInvalid)
-	}
-	r, err := relay.New(c.outbox, c, c.relayConfig(ctx))
-	if err != nil {
-		return fmt.Errorf("consumer: %w", err)
-	}
-	leave, err := seat.Take(c.outbox, c.cfg.Name)
-	if err != nil {
-		return fmt.Errorf("consumer: %w: %w", outbox.ErrInvalid, err)
-	}
-	defer leave()
-	defer c.receipts.flush(ctx)
-	c.start(ctx)
-	c.tryBegins(ctx)
-	c.relay.Store(r)
-	if c.cfg.Source == nil {
-		return r.Run(ctx)
-	}
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	received := make(chan error, 1)
-	go func() {
-		defer stop()
-		received <- c.receiver.Run(ctx, c.cfg.Source)
-	}()
-	err = r.Run(ctx)
-	stop()
-	return cmp.Or(err, <-received)
 }
 
 // Name returns the consumer's name.
