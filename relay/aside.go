@@ -52,12 +52,17 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 			}
 		case d.expired(it):
 			d.expire(h, q.Pop())
+		case d.awaitsCount(h, it) && !it.Gate.Paused():
+			return
 		case d.mustShelve(h, it):
-			d.shelve(h, q.Pop())
+			d.shelve(h, q.Pop(), it.Gate.Shelf(it.Parked()))
 		case it.Parked() && d.breakerWait(it) > 0:
 			d.skipRetry(h, q)
 		case d.fillsBacklog(it):
 			d.park(h, q.Pop(), d.setAsideError(c), 0)
+		case d.hadTurn(h, it):
+			h.window.Finish(q.Pop(), window.Left)
+			h.unhide(q.TopicType)
 		case it.Parked():
 			if h.lane.passesRetries(q.Flow, d.now) { // let reads reach the retries of other classes
 				h.lane.hide(q.TopicType, q.Flow, d.now.Add(2*d.cfg.hiddenRecheck()))

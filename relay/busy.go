@@ -24,7 +24,7 @@ func (t *turns) worksThrough(h *hold) bool {
 		}
 		waiting = waiting || q.Holds(window.Ready)
 	}
-	passing := h.lane.scout.found > h.lane.newest
+	passing := h.lane.scout.found > h.lane.newest || h.lane.shelving()
 	return waiting && !passing && !t.reachedOrSetTimer(h.reader.lastRows.Add(t.cfg.Turn))
 }
 

@@ -42,7 +42,7 @@ type Config struct {
 	// by destination; see [outbox.Obedience]. Default: none.
 	Destination string
 	// Workers is how many lanes with a backlog the relay serves at a time. Lanes without a backlog do
-	// not count toward this limit, and a consumer may serve more while one type has the backlog. Default: 4.
+	// not count toward this limit, and the relay may serve more with Tenant, or while one type has a consumer's backlog. Default: 4.
 	Workers int
 	// Batch is the most messages read and settled at a time. The relay holds at most one
 	// batch per worker. Default: 500.
@@ -115,6 +115,10 @@ type Config struct {
 	// which needs the operator's grants. Unless Heartbeat is off, it first waits until the consumer's instances
 	// are no longer listed, and is refused if one sends a heartbeat. Default: none.
 	TakeOver string
+	// Tenant says what names a message's tenant: "topic", or a header, as in "header:tenant". The relay then shelves
+	// the backlog of a noisy tenant, so that other tenants pass it. Each key stays in order. The header's name is
+	// case-sensitive, and messages without it count as one tenant's. See docs/deliver/tenants.md. Default: none.
+	Tenant string
 	// Observer receives the relay's events. Default: none.
 	Observer Observer
 }

@@ -27,6 +27,10 @@ var (
 	errCrashed    = errors.New(frozen.CrashedText)
 )
 
+// watchShelves is how long noisy tenants' messages are watched after a crash. Their shelves
+// take turns, so the lane's first read may miss the message that caused it.
+const watchShelves = time.Minute
+
 // suspecting is true while any relay of this process tries a suspect, since a crash would count against all of them.
 var suspecting atomic.Bool
 
@@ -53,6 +57,8 @@ func (c *crashes) watch(h *hold, it *window.Item) {
 			it.Kind = window.Unsent
 			it.Err = errUnreleased
 		}
+	case it.Row.LastReason == frozen.TenantText && c.now.Sub(h.lane.inheritedAt) < watchShelves:
+		it.Watched = true
 	case last != frozen.Begun && last != frozen.Crashed:
 		it.Watched = h.reader.due.inherited || last == frozen.Unreleased
 	case it.Row.Attempts < c.cfg.rules(it.Flow.Class).MaxAttempts:

@@ -19,7 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// live runs one relay after another for an hour. A message of the type "killer" ends the relay: from then
+// live runs one relay after another for an hour. A message with the type or payload "killer" ends the relay: from then
 // on, nothing reaches the database. It returns the number of crashes.
 func live(t *testing.T, m *memory, o *outbox.Outbox, b *broker, cfg relay.Config) (crashes int) {
 	t.Helper()
@@ -32,10 +32,11 @@ func live(t *testing.T, m *memory, o *outbox.Outbox, b *broker, cfg relay.Config
 	}
 	killed := make(chan struct{}, 1)
 	b.answer = func(_ context.Context, msg relay.Message) error {
-		if b.ordered && msg.Type != "killer" && !dead.Load() {
+		kills := msg.Type == "killer" || string(msg.Payload) == "killer"
+		if b.ordered && !kills && !dead.Load() {
 			return nil // a call has hundreds of messages
 		}
-		if time.Sleep(5 * time.Millisecond); msg.Type == "killer" && !dead.Swap(true) {
+		if time.Sleep(5 * time.Millisecond); kills && !dead.Swap(true) {
 			killed <- struct{}{}
 		}
 		if msg.Topic == "slow" {

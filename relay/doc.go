@@ -70,6 +70,11 @@ package relay
 //	shelf.go, survey.go               shelving messages, and finding them again
 //	pace.go, expire.go, clock.go      rate limits and deadlines, by the database's clock
 //
+// Tenants:
+//
+//	census.go, internal/tenant        finding the noisy ones
+//	tenant.go                         shelving their backlogs, and giving them turns
+//
 // A consumer's handlers:
 //
 //	handler.go, batch.go              their calls, and forming and splitting batches

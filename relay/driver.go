@@ -94,12 +94,14 @@ func (d *driver) step() {
 	}
 	d.pacer.countTokens(d.holds)
 	for _, h := range d.holds {
+		d.shelveNoisy(h)
 		d.unshelveLane(h)
 	}
 	d.send()
 	d.pacer.bookTokens()
 	d.read()
 	d.scoutLanes()
+	d.countTenants()
 	d.settle()
 	d.readPeers()
 	d.handOver()
@@ -123,6 +125,7 @@ func (d *driver) checkFailover() {
 		d.relay.floors.Reset()
 		for i := range d.relay.lanes {
 			d.relay.lanes[i].newest = 0
+			d.relay.lanes[i].census.forget()
 		}
 		d.polls.last = time.Time{} // force a poll, which checks the epochs
 	}

@@ -34,6 +34,7 @@ type fetch struct {
 	known    window.Known
 	mark     floors.Mark
 	hidden   map[dialect.TopicType]hiding // the classes that the read should skip
+	toHold   map[int64]bool               // the keys whose rows it holds; see holdSlowKeys
 
 	items []window.Item
 	full  bool // the rows have reached the read's limit
@@ -85,6 +86,7 @@ func (d *driver) readReady(h *hold, reserved window.Load) {
 	}
 	h.reader.beginReady(reserved)
 	f := d.newFetch(h, &h.reader.ready, r.floors.ForRead())
+	d.holdSlowKeys(f)
 	limit := f.prepareLimit()
 	limit.Server = f.mark.Server
 	skipsKeys := len(limit.Except) > 0
@@ -227,6 +229,10 @@ func (f *fetch) keepNew(now time.Time) (items []window.Item, more bool) {
 // prepare gives an item what the relay needs to schedule it.
 func (d *driver) prepare(f *fetch, it *window.Item) {
 	h := f.hold
+	if key := it.Row.KeyHash; key.Valid && f.toHold[key.V] { // even if a settle has freed the key meanwhile
+		it.Row.Blocked = true
+		it.Outcome = window.Held
+	}
 	c := d.useClass(&it.Row)
 	it.Flow = c.Flow(it.Parked())
 	it.Due = f.began.Add(-max(0, it.Row.Overdue))

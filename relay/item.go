@@ -104,7 +104,7 @@ func settlement(items []*window.Item, archive bool) dialect.Settlement {
 		case window.Shelved:
 			f := dialect.Failure{Ref: it.Row.Ref(), Attempts: it.Row.Attempts, Delay: it.Delay, Blocking: it.Row.KeyHash.Valid}
 			f.Reason = cmp.Or(it.Row.LastReason, frozen.ShelvedText)
-			if it.Err != nil { // its batch has failed
+			if it.Err != nil { // its batch has failed, or its tenant is noisy
 				f.Reason = reason(it.Err)
 			}
 			*failures = append(*failures, f)

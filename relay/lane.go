@@ -23,6 +23,7 @@ type lane struct {
 	claimedEpoch int64     // the epoch of this relay's last claim
 	freeEpoch    int64     // the epoch at which a poll last found the lane free
 	freeSince    time.Time // when a poll first did so
+	inheritedAt  time.Time // when this relay last claimed it after its lease had expired
 	woken        time.Time // when a wake-up last named the lane
 
 	hidden  map[dialect.TopicType]hiding // the classes that reads of due messages skip
@@ -34,6 +35,7 @@ type lane struct {
 	mix    class.Mix
 	newest int64 // the highest seq that a read of ready messages has returned
 	scout  scout
+	census census
 
 	pins          pins
 	archiveFailed bool // the last settle could not write to the done table

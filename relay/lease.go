@@ -74,6 +74,7 @@ func (d *driver) addHold(c dialect.Candidate) *hold {
 	h.reader.polled(c)
 	if c.Owned && c.Epoch != l.claimedEpoch {
 		h.reader.inherit(c)
+		l.inheritedAt = d.now
 	}
 	l.pins.expire(d.now)
 	l.hold = h

@@ -23,6 +23,7 @@ import (
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/floors"
 	"github.com/outbox-suite/outbox/relay/internal/gate"
+	"github.com/outbox-suite/outbox/relay/internal/tenant"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -40,6 +41,7 @@ type Relay struct {
 	serial     Serial             // nil unless the publisher implements Serial
 	classifier Classifier         // likewise
 	consumer   *handling.Consumer // nil unless the publisher shows one
+	tenants    *tenant.Naming     // nil without Config.Tenant
 	// named reports whether the relay was given its destinations, or calls a consumer, which has none.
 	// Otherwise the publisher may be a wrapper around a router.
 	named       bool
@@ -105,10 +107,17 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	if cfg.Listen && e.Waker == nil {
 		return nil, fmt.Errorf("new relay: %w: Config.Listen is set, but %s cannot wake other processes: leave it out, polling finds every message", outbox.ErrInvalid, o.Dialect().Name())
 	}
+	tenants, err := tenant.Parse(cfg.Tenant)
+	if err != nil {
+		return nil, fmt.Errorf("new relay: %w: Config.Tenant %w", outbox.ErrInvalid, err)
+	}
+	if tenants != nil && !e.Has.Controller {
+		return nil, fmt.Errorf("new relay: %w: Config.Tenant is set, but %s cannot shelve messages: leave it out", outbox.ErrInvalid, o.Dialect().Name())
+	}
 	lanes := o.Tables().Lanes
 	r := &Relay{
 		outbox: o, db: o.DB(), engine: e, classify: o.Dialect().Classify,
-		publisher: p, cfg: cfg, created: time.Now(),
+		publisher: p, tenants: tenants, cfg: cfg, created: time.Now(),
 		wakeUps: wakeUps{signal: make(chan struct{}, 1)}, lanes: make([]lane, lanes), floors: floors.New(lanes),
 	}
 	r.brokerWatch.check = make(chan time.Time, 1)

@@ -83,7 +83,11 @@ func (d *driver) applyRules(read *rulesRead) {
 	d.relay.controls.readable = read.readable
 	d.relay.controls.handlers = read.Handlers
 	if read.changed {
+		before := d.relay.controls.rules
 		d.follow(read.Rules)
+		if !control.SameControls(before, read.Rules) {
+			d.relay.announceControls()
+		}
 		d.relay.shelves.outdate() // a pause may have ended since the survey was planned
 	}
 	if read.surveyed {
@@ -134,6 +138,12 @@ func (d *driver) follow(rules []control.Rule) {
 	for _, h := range d.holds {
 		h.window.Regroup(func(it *window.Item) { it.Gate = r.gates.Of(it.Row.Topic, it.Row.Type) })
 	}
+}
+
+// announceControls tells the observer which controls are in force.
+func (r *Relay) announceControls() {
+	rules := r.controls.rules
+	now := r.clock.now()
 	e := Controlled{NoDestination: !r.knowsDestinations()}
 	for i := range rules {
 		if rule := &rules[i]; rule.InForce(now) {
@@ -166,6 +176,7 @@ func (d *driver) endPauses() {
 	r := d.relay
 	if end := r.gates.NextEnd(); !end.IsZero() && d.reachedOrSetTimer(r.clock.local(end)) {
 		d.follow(r.controls.rules)
+		r.announceControls()
 		r.shelves.outdate()
 		d.polls.atOnce()
 	}

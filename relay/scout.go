@@ -76,6 +76,11 @@ func (d *driver) mayHideOthers(h *hold, q *window.Queue) bool {
 	if it.Row.Seq < h.lane.scout.found || !h.lane.crowdedBy(q.Flow, d.now) {
 		return false
 	}
+	return d.isLate(it)
+}
+
+// isLate reports whether a message has waited so long that the relay should look at what is behind it.
+func (d *driver) isLate(it *window.Item) bool {
 	return d.reachedOrSetTimer(it.Read.Add(max(inWayAfter, scoutAfter-max(0, it.Row.Age))))
 }
 
@@ -89,7 +94,7 @@ func (d *driver) readAhead(h *hold, first front) {
 	s.running = true
 	began := d.now
 	after := max(s.after, r.floors.ForRead().Of(h.lease.Lane))
-	most := r.fitting(window.Load{Rows: scoutRows, Bytes: r.batch.Part(4).Bytes})
+	most := r.scoutLoad()
 	var rows []dialect.Row
 	d.query(d.stop, "read ready", func(ctx context.Context) (err error) {
 		rows, err = r.engine.Store.Ready(ctx, r.db, h.lease.Lane, after, dialect.Limit{Rows: most.Rows, Bytes: most.Bytes})
@@ -108,6 +113,11 @@ func (d *driver) readAhead(h *hold, first front) {
 			s.reachEnd(d.now, len(r.lanes))
 		}
 	})
+}
+
+// scoutLoad returns the limit of a read ahead of the window.
+func (r *Relay) scoutLoad() window.Load {
+	return r.fitting(window.Load{Rows: scoutRows, Bytes: r.batch.Part(4).Bytes})
 }
 
 // noteAhead takes a row that a scout has read.

@@ -56,7 +56,7 @@ func (d *driver) mustSettleNow(h *hold) bool {
 	if h.lost() || d.crashes.trying() { // a suspect may end the process
 		return true
 	}
-	if h.window.Stalled {
+	if h.window.Stalled || h.lane.shelving() {
 		return true
 	}
 	backlog := h.reader.hasBacklog()

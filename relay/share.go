@@ -40,7 +40,11 @@ func (d *driver) claimOffers() {
 const crowdedLanes = 16
 
 // crowded reports whether one handler's backlog occupies the relay. It then has calls to spare for the other types, in any lane.
+// With tenants, any backlog counts.
 func (d *driver) crowded() bool {
+	if d.relay.tenants != nil {
+		return true
+	}
 	for _, h := range d.holds {
 		for _, q := range h.window.Queues() {
 			if q.Len() > 0 && q.Flow.Class.IsHandler() && h.lane.crowdedBy(q.Flow, d.now) {

@@ -13,12 +13,14 @@ import (
 // This file moves the messages that an operator's rule keeps back out of the way, and brings them back. The rule is
 // a pause, or a pace: a rate limit that gives one token per try. Such a message is parked on the rule's shelf,
 // a range of due times in the far future. To unshelve it is to make it due, so that a read finds it.
+// The backlogs of noisy tenants have shelves too; see tenant.go.
 //
 // A message waits on its shelf while:
 //
-//   - the shelf is closed, because its rule is a pause (unshelveLane);
+//   - the shelf is closed, because its messages are paused (unshelveLane);
 //   - no relay serves its lane (unshelveLane);
 //   - reads are about to take it from there (readsInPlace);
+//   - it is a noisy tenant's, and retries are waiting (portion);
 //   - its pace has no spare token (unshelveSize); or
 //   - its lane is busy with the last unshelved messages, is being handed over, or meets failures (mayUnshelve).
 
@@ -93,9 +95,9 @@ func (d *driver) mustShelve(h *hold, it *window.Item) bool {
 	}
 }
 
-// shelve parks a message until its rule lets it go. That spends no attempt.
-func (d *driver) shelve(h *hold, it *window.Item) {
-	it.Shelf = it.Gate.Shelf(it.Parked())
+// shelve parks a message on a shelf. That spends no attempt.
+func (d *driver) shelve(h *hold, it *window.Item, shelf int) {
+	it.Shelf = shelf
 	it.Delay = control.ShelfDelay(it.Shelf, d.relay.clock.now())
 	h.window.Finish(it, window.Shelved)
 }
@@ -112,13 +114,16 @@ func (d *driver) unshelveLane(h *hold) {
 			continue
 		}
 		pace := d.relay.gates.Pace(shelf)
-		if pace == nil { // the rule has ended
+		if pace == nil { // the rule has ended, or is a backlog's
 			u.stock = stockBacklog
 		} else {
 			u.stock = max(u.stock, stockPaced)
 			pace.Wanted = true // so the relay books tokens
 		}
-		n := u.unshelveSize(d.loop, pace, d.relay.batch.Rows)
+		n := u.unshelveSize(d.loop, shelf, pace, d.relay.batch.Rows)
+		if b, ok := d.relay.gates.Backlog(shelf); ok {
+			n = min(n, d.portion(h, b))
+		}
 		if n == 0 || !d.mayUnshelve(h) || d.readsInPlace(h, shelf) {
 			continue
 		}
@@ -142,17 +147,17 @@ func (d *driver) readsInPlace(h *hold, shelf int) bool {
 }
 
 // unshelveSize returns how many messages to take off a shelf: a batch, or as many as its pace has spare tokens.
-func (u *unshelver) unshelveSize(l *loop, pace *gate.Pace, batch int) int {
+func (u *unshelver) unshelveSize(l *loop, shelf int, pace *gate.Pace, batch int) int {
 	if pace == nil {
 		return batch
 	}
-	return min(batch, max(pace.Spare(), u.likelyExpired(l, pace)))
+	return min(batch, max(pace.Spare(), u.likelyExpired(l, shelf, pace)))
 }
 
 // likelyExpired returns how many messages to take off a paced shelf without tokens, since expired ones need none.
-func (u *unshelver) likelyExpired(l *loop, p *gate.Pace) int {
+func (u *unshelver) likelyExpired(l *loop, shelf int, p *gate.Pace) int {
 	last := &u.last
-	if last.shelf == p.Shelf && last.expired > 0 {
+	if last.shelf == shelf && last.expired > 0 {
 		return 2 * last.expired // while the lane's messages expire, it takes twice as many each time
 	}
 	if p.Expired.After(last.began) && l.reachedOrSetTimer(last.began.Add(tokenWait)) {

@@ -27,7 +27,7 @@ type shelves struct {
 	open       atomic.Bool // an open shelf has messages
 }
 
-// Shelved reports whether messages wait for a pause or a pace, or the whole outbox is paused, as far as the relay
+// Shelved reports whether messages wait for a pause, a pace or their tenant's turn, or the whole outbox is paused, as far as the relay
 // knows. Nothing signals the end of that, so a caller of [Relay.Drain] should call it again about every second meanwhile.
 func (r *Relay) Shelved() bool { return r.shelves.some.Load() || r.controls.allPaused.Load() }
 
@@ -50,7 +50,7 @@ func (s *shelves) served(lane, shelf int, more bool) {
 	}
 }
 
-// toRead returns a shelf whose messages a read may take without their being unshelved, since its rule has ended.
+// toRead returns a shelf whose messages a read may take without their being unshelved, since no rule keeps them back.
 func (s *shelves) toRead(h *hold) (none sql.Null[int]) {
 	if len(h.lane.hidden) > 0 {
 		return none
@@ -62,6 +62,15 @@ func (s *shelves) toRead(h *hold) (none sql.Null[int]) {
 	}
 	return none
 }
+
+// isBacklog reports whether a shelf is for a noisy tenant's backlog.
+func (s *shelves) isBacklog(shelf int) bool {
+	_, ok := s.gates.Backlog(shelf)
+	return ok
+}
+
+// haveBacklog reports whether a lane has messages on such a shelf.
+func (s *shelves) haveBacklog(lane int) bool { return slices.ContainsFunc(s.byLane[lane], s.isBacklog) }
 
 // outdate asks for a survey after the next poll.
 func (s *shelves) outdate() { s.current = false }

@@ -88,7 +88,7 @@ func newObserver(cfg Config) (*Observer, error) {
 
 // operations lists the values of relay.Erred.Op, plus "settle".
 var operations = []string{
-	"check", "claim", "claim purge", "extend", "horizon", "listen", "mark handlers", "pace", "partition", "poll", "purge",
+	"check", "claim", "claim purge", "count tenants", "extend", "horizon", "listen", "mark handlers", "pace", "partition", "poll", "purge",
 	"purge inbox", "read controls", "read due", "read ready", "read shelves", "release", "settle", "surface", "unshelve",
 }
 

@@ -5,7 +5,7 @@
 // # Files
 //
 //   - rule.go stores pauses, rate limits and TTLs, and pace.go the bookings of a rate limit.
-//   - shelf.go puts a message on a rule's shelf, and lists the shelves.
+//   - shelf.go puts a message on a rule's shelf, and lists the shelves. backlog.go reserves shelves for noisy tenants.
 //   - follower.go stores the relays' confirmations, and obedience.go tells from them who follows the rules.
 //   - handlers.go stores the mark of a consumer's handlers, which a takeover deletes.
 //   - wronghash.go stores the last wrong hash.

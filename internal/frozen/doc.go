@@ -28,6 +28,7 @@
 //	                        or "outbox moving here"
 //
 //	pause, pace or TTL      a control entry of the kind "rule"                         internal/control/rule.go
+//	tenant's shelf          a rule whose destination begins with NUL and "tenant "     internal/control/backlog.go
 //	booking of a pace       a control entry of the kind "pace"                         internal/control/pace.go
 //	relay's confirmation    a control entry of the kind "relay"                        internal/control/follower.go
 //	mark of handlers        the control entry "handlers"                               internal/control/handlers.go

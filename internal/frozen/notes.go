@@ -11,7 +11,7 @@ const (
 	NoReason ReasonKind = iota
 	// Failed means that a try has failed. It is the kind of any other text.
 	Failed
-	// Shelved means that an operator's rule has kept back a message that has never failed.
+	// Shelved means that an operator's rule, or its tenant's backlog, has kept back a message that has never failed.
 	Shelved
 	// Unreleased means that the message was among its lane's first after an expired lease.
 	Unreleased
@@ -30,6 +30,7 @@ const (
 // The whole reasons.
 const (
 	ShelvedText    = "it waits for a pause or a pace"
+	TenantText     = "its tenant has a backlog, and other tenants pass it"
 	UnreleasedText = "its lane was not released"
 	BegunText      = "a try began after its lane was taken over"
 	BacklogText    = SetAsidePrefix + ": its handler has a backlog, and other types pass it"
@@ -48,7 +49,7 @@ func KindOf(reason string) ReasonKind {
 	switch {
 	case reason == "":
 		return NoReason
-	case reason == ShelvedText:
+	case reason == ShelvedText, reason == TenantText:
 		return Shelved
 	case reason == UnreleasedText:
 		return Unreleased

@@ -110,7 +110,7 @@ func DecodeStanding(s *dialect.Standing) {
 
 // OnlyNamesState reports whether a decoded reason says no more than that the message was shelved or has expired.
 func OnlyNamesState(reason string) bool {
-	return reason == ShelvedText || reason == dialect.ExpiredReason
+	return KindOf(reason) == Shelved || reason == dialect.ExpiredReason
 }
 
 // RecoveredReason returns the reason to store for a recovered message, given [Decoded.Unmarked].

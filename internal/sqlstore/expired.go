@@ -25,7 +25,7 @@ type Reasons struct {
 
 // Expired returns the reason that a parked row gets when it expires. The column holds its present reason.
 func (r Reasons) Expired(column string) string {
-	notes := r.Literal(frozen.ShelvedText) + ", " + r.Literal(frozen.UnreleasedText) + ", " + r.Literal(frozen.BegunText)
+	notes := r.Literal(frozen.ShelvedText) + ", " + r.Literal(frozen.TenantText) + ", " + r.Literal(frozen.UnreleasedText) + ", " + r.Literal(frozen.BegunText)
 	kept := fmt.Sprintf(r.Substring, column, 1, r.fitting(column))
 	return `
     CASE WHEN ` + column + ` NOT IN (` + notes + `)

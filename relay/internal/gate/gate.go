@@ -112,19 +112,24 @@ type Set struct {
 	paces  []*Pace
 	gates  map[dialect.TopicType]*Gate
 	shared map[string]*Gate // by the shelves of their rules, so that messages with the same rules share calls
+
+	backlogs map[int]dialect.TopicType // by shelf
 }
 
 // maxCached bounds the memory for publishers with very many topics.
 const maxCached = 10_000
 
 // New returns a set without rules. destination names a topic's destination.
-func New(destination func(topic string) string) *Set { return &Set{destination: destination} }
+func New(destination func(topic string) string) *Set {
+	return &Set{destination: destination, backlogs: map[int]dialect.TopicType{}}
+}
 
 // Update replaces the rules, given the database's time. Get each message's gate again afterwards. An unchanged pace keeps its tokens.
 func (s *Set) Update(rules []control.Rule, now time.Time) {
 	before := s.paces
-	*s = Set{destination: s.destination, gates: map[dialect.TopicType]*Gate{}, shared: map[string]*Gate{}}
+	*s = Set{destination: s.destination, gates: map[dialect.TopicType]*Gate{}, shared: map[string]*Gate{}, backlogs: map[int]dialect.TopicType{}}
 	for _, r := range rules {
+		s.AddBacklog(&r)
 		if r.InForce(now) {
 			s.rules = append(s.rules, r)
 		}
@@ -166,10 +171,10 @@ func (s *Set) combine(what dialect.TopicType) *Gate {
 			continue
 		}
 		shelves = append(shelves, rune(r.Shelf)) //nolint:gosec // below MaxShelves
-		if g.pause == nil && s.Closed(r.Shelf) {
+		if g.pause == nil && s.isPause(r.Shelf) {
 			g.pause = r
 		}
-		if p := s.Pace(r.Shelf); p != nil {
+		if p := s.ownPace(r.Shelf); p != nil {
 			g.paces = append(g.paces, p)
 		}
 		if r.MaxAge > 0 {
@@ -183,8 +188,10 @@ func (s *Set) combine(what dialect.TopicType) *Gate {
 	return s.shared[string(shelves)]
 }
 
-// Closed reports whether a shelf's rule is a pause.
-func (s *Set) Closed(shelf int) bool {
+// Closed reports whether a shelf's messages are paused.
+func (s *Set) Closed(shelf int) bool { return s.isPause(shelf) || s.ofShelf(shelf).Paused() }
+
+func (s *Set) isPause(shelf int) bool {
 	return slices.ContainsFunc(s.pauses, func(r control.Rule) bool { return r.Shelf == shelf })
 }
 
@@ -218,8 +225,15 @@ func (s *Set) Pauses() func(topic, messageType string) bool {
 // Paces returns all paces.
 func (s *Set) Paces() []*Pace { return s.paces }
 
-// Pace returns the pace of a shelf's rule, or nil.
+// Pace returns the pace that a shelf's messages wait for, or nil.
 func (s *Set) Pace(shelf int) *Pace {
+	if paces := s.ofShelf(shelf).Paces(); len(paces) > 0 {
+		return paces[0] // the slowest
+	}
+	return s.ownPace(shelf)
+}
+
+func (s *Set) ownPace(shelf int) *Pace {
 	if i := slices.IndexFunc(s.paces, func(p *Pace) bool { return p.Shelf == shelf }); i >= 0 {
 		return s.paces[i]
 	}

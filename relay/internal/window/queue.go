@@ -41,6 +41,18 @@ func (q *Queue) Take(n int) (taken []*Item) {
 	return taken
 }
 
+// TakeIf is like [Queue.Take] for the items that match.
+func (q *Queue) TakeIf(match func(*Item) bool) (taken []*Item) {
+	q.items = slices.DeleteFunc(q.items, func(it *Item) bool {
+		it.taken = match(it)
+		if it.taken {
+			taken = append(taken, it)
+		}
+		return it.taken
+	})
+	return taken
+}
+
 // Pop is like [Queue.Take] for the oldest item.
 func (q *Queue) Pop() *Item { return q.Take(1)[0] }
 

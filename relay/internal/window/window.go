@@ -27,7 +27,7 @@ const (
 	Failed                  // failed, and will be tried again
 	Died                    // blocks its key until an operator acts
 	Passed                  // dead, but does not block its key
-	Shelved                 // waits for a pause or a pace
+	Shelved                 // waits for a pause or a pace, or for its tenant's turn
 	Expired                 // given up at its deadline
 )
 
@@ -339,42 +339,3 @@ func (w *Window) Flowing() bool { return w.advanced && 2*w.heads > w.keys }
 
 // ResetFlowing begins a new period for Flowing.
 func (w *Window) ResetFlowing() { w.advanced = false }
-
-// Known lists the keys and rows that a read must skip because they are in the window. Get it before
-// the read starts, since the read may return rows that are settled while it runs.
-type Known struct {
-	Keys map[int64]bool
-	Rows map[dialect.Ref]bool // items whose key is not in Keys, if they are in the table being read
-	Load Load                 // the load of Rows
-}
-
-// Empty reports whether the window was empty.
-func (k Known) Empty() bool { return k.Rows == nil }
-
-// Known returns what the next read must skip. If the read is for due messages, the keys of blocked
-// rows are not skipped, because those rows wait for exactly these due messages.
-func (w *Window) Known(due bool) (k Known) {
-	if len(w.items) == 0 {
-		return k
-	}
-	k = Known{Keys: make(map[int64]bool), Rows: make(map[dialect.Ref]bool)}
-	for _, it := range w.items {
-		if it.HoldsKey() && (!due || !it.Row.Blocked) {
-			k.Keys[it.Row.KeyHash.V] = true
-		} else if it.Parked() == due { // a Ref is unique only within its table
-			k.Rows[it.Row.Ref()] = true
-			k.Load = k.Load.Plus(it.Load())
-		}
-	}
-	return k
-}
-
-// AppendReady appends the window's ready rows to refs.
-func (w *Window) AppendReady(refs []dialect.Ref) []dialect.Ref {
-	for _, it := range w.items {
-		if !it.Parked() {
-			refs = append(refs, it.Row.Ref())
-		}
-	}
-	return refs
-}

@@ -72,6 +72,7 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 	duration(&c.Timeout, "timeout", "with --until-empty, give up after this `duration`, stop within --grace, and exit with 1; default: none")
 	fs.StringVar(&c.Relay.Owner, "owner", "", "the `name` of this relay, unique among running ones; default: host, process and a random suffix")
 	fs.StringVar(&c.Relay.TakeOver, "take-over", "", "the `name` of a stopped consumer in Go whose handlers this relay replaces; the audit records it")
+	fs.StringVar(&c.Relay.Tenant, "tenant", "", "the `field` that names a message's tenant, topic or header:NAME; other tenants then pass one with a backlog; default: none")
 	cli.NumberFlag(fs, &c.Relay.Workers, "workers", "the `number` of busy lanes to serve at a time (default 4)")
 	cli.NumberFlag(fs, &c.Relay.Batch, "batch", "the maximum `number` of messages per batch (default 500)")
 	fs.Func("batch-bytes", "the maximum `bytes` of payload and headers per batch (default 16777216)", func(s string) error {

@@ -1,0 +1,97 @@
+package relay
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/relay/internal/window"
+)
+
+// This file lets quiet tenants pass noisy ones. A tenant is no class: it has no limits, breaker or batches of
+// its own. Its backlog moves to a shelf, out of the way of new messages. Reads take the shelves in turn, after all due retries.
+
+// errNoisy is the reason of a message on a backlog's shelf.
+var errNoisy = errors.New(frozen.TenantText)
+
+// shelveNoisy shelves the new messages that the lane's count has found to be noisy. The rest of their keys is held.
+func (d *driver) shelveNoisy(h *hold) {
+	c := &h.lane.census
+	if len(c.noisy) == 0 || h.closed() {
+		return
+	}
+	if d.now.Sub(c.began) > control.Reserved {
+		c.forget()
+		return
+	}
+	for _, q := range h.window.Queues() {
+		if q.Kind != window.Ready {
+			continue
+		}
+		noisy := q.TakeIf(func(it *window.Item) bool {
+			_, ok := d.noisyShelf(c, it)
+			return ok
+		})
+		for _, it := range noisy {
+			shelf, _ := d.noisyShelf(c, it)
+			it.Err = errNoisy
+			d.shelve(h, it, shelf)
+		}
+	}
+}
+
+// noisyShelf returns the shelf for a new message, if it needs one. A part of a failed batch stays.
+func (d *driver) noisyShelf(c *census, it *window.Item) (shelf int, ok bool) {
+	if it.Row.Seq > c.through || it.Part != 0 || d.expired(it) {
+		return 0, false
+	}
+	rule, ok := c.noisy[d.relay.tenants.Backlog(&it.Row, it.Headers)]
+	return rule.Shelf, ok
+}
+
+// holdSlowKeys makes a read of ready messages hold, and not skip, the rows behind slow parked messages. An
+// import may have few keys, and a read skips at most [dialect.MaxExcepted] rows.
+func (d *driver) holdSlowKeys(f *fetch) {
+	if d.relay.tenants == nil {
+		return
+	}
+	f.toHold = f.hold.window.SlowKeys(d.now.Add(-inWayAfter))
+	for key := range f.toHold {
+		delete(f.known.Keys, key)
+	}
+}
+
+// shelving reports whether the lane has yet to read messages that it will shelve.
+func (l *lane) shelving() bool { return len(l.census.noisy) > 0 && l.census.through > l.newest }
+
+// hadTurn reports whether a parked message must leave its window, so that the next read
+// reaches due retries and other shelves. A slow handler would need minutes for a window.
+func (d *driver) hadTurn(h *hold, it *window.Item) bool {
+	if it.Kind != window.Retry || it.Part != 0 || it.Marked() {
+		return false
+	}
+	return d.relay.shelves.haveBacklog(h.lease.Lane) && d.reachedOrSetTimer(it.Read.Add(d.cfg.Turn))
+}
+
+// maxPortion is the most messages to take off a backlog's shelf at a time.
+const maxPortion = 32
+
+// portion returns how many messages to take off a backlog's shelf now. They will stand before
+// quiet tenants' retries, so there are none while others of their kind wait.
+func (d *driver) portion(h *hold, b dialect.TopicType) int {
+	like := func(what dialect.TopicType) bool {
+		return b.Topic == "" || what.Topic == b.Topic && (what.Type == "" || what.Type == b.Type)
+	}
+	queued := slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool { return q.Holds(window.Retry) && like(q.TopicType) })
+	if queued || h.reader.due.wanted() {
+		return 0
+	}
+	for what, hiding := range h.lane.hidden {
+		if like(what) && !d.reachedOrSetTimer(hiding.until) {
+			return 0
+		}
+	}
+	return min(max(1, d.relay.classes.Free()), maxPortion)
+}
