@@ -27,7 +27,7 @@ type Stats = dialect.Stats
 type Parked = dialect.Parked
 
 // The states of a message. Scheduled, Retry, Shelved, Held and Dead messages are parked; Published,
-// Discarded and Expired messages are done. A Shelved message waits for a pause or a pace.
+// Discarded and Expired messages are done. A Shelved message waits for a pause, a pace or its tenant's turn.
 const (
 	Ready     = dialect.Ready
 	Scheduled = dialect.Scheduled

@@ -52,7 +52,7 @@ const (
 // Ready is the state of a message that waits only for a relay.
 const Ready = "ready"
 
-// Shelved is the state of a retry that waits for a pause or a pace; see [ShelfStart].
+// Shelved is the state of a retry that waits for a pause, a pace or its tenant's turn; see [ShelfStart].
 const Shelved = "shelved"
 
 // Expired is the outcome of a message whose deadline passed. It is stored as [Discarded], with [ExpiredReason].

@@ -21,7 +21,7 @@ type Stats struct {
 	LanesHeld, LanesExpired int
 	// LanesTotal is the number of lanes.
 	LanesTotal int
-	// Shelved counts the messages that wait for a pause or a pace, up to the limit. Retry does not include them.
+	// Shelved counts the messages that wait for a pause, a pace or their tenant's turn, up to the limit. Retry does not include them.
 	Shelved int64
 }
 

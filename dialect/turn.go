@@ -33,7 +33,7 @@ type Limit struct {
 	// Depth is how many held rows of each key [Turn.Due] should return even if they take the place of later retry
 	// rows. A settle then promotes fewer rows. If an engine ignores Depth, a parked backlog drains more slowly.
 	Depth int
-	// Shelf, if valid, names a shelf whose rule has ended. [Turn.Due] should treat its rows as due after all others, which saves
+	// Shelf, if valid, names a shelf that no rule keeps back. [Turn.Due] should treat its rows as due after all others, which saves
 	// [Controller.Unshelve] a write for each. Paused and PausedTypes are then empty. An engine may ignore Shelf.
 	Shelf sql.Null[int]
 }

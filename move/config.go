@@ -120,7 +120,7 @@ type Report struct {
 	// Collided counts the forwarded messages whose id was already waiting on the target. They
 	// are dead there, and block nothing.
 	Collided int64 `json:"collided"`
-	// Shelved counts the messages that wait for a pause or a pace. Retry does not include them.
+	// Shelved counts the messages that wait for a pause, a pace or their tenant's turn. Retry does not include them.
 	Shelved int64 `json:"shelved"`
 	// Controls counts the scopes that have a pause, pace or longest age.
 	Controls int64 `json:"controls"`

@@ -77,6 +77,7 @@ func (d *driver) addCall(h *hold, q *window.Queue, items []*window.Item) *call {
 	q.Gate.Spend(len(items))
 	if q.Kind != window.Ready {
 		h.unshelver.noteRetry()
+		d.passTurn(h, items[0])
 	}
 	if q.Kind == window.Retry && q.Len() == 0 {
 		h.unhide(q.TopicType) // the next read may bring more

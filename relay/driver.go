@@ -95,6 +95,7 @@ func (d *driver) step() {
 	d.pacer.countTokens(d.holds)
 	for _, h := range d.holds {
 		d.shelveNoisy(h)
+		d.unhideBacklogs(h)
 		d.unshelveLane(h)
 	}
 	d.send()

@@ -27,10 +27,7 @@ func (d *driver) readDue(h *hold, reserved window.Load) {
 	limit.Depth = r.depth
 	d.skipHidden(f, &limit)
 	limit.Shelf = d.relay.shelves.toRead(h)
-	if limit.Shelf.Valid && r.shelves.isBacklog(limit.Shelf.V) {
-		const more = true // until a survey shows otherwise
-		r.shelves.served(h.lease.Lane, limit.Shelf.V, more)
-	}
+	f.shelf = limit.Shelf.V
 
 	var moved int
 	var more bool

@@ -117,7 +117,7 @@ type (
 		Took                          time.Duration
 		// Latency is the oldest published message's time from ready to settled.
 		Latency time.Duration
-		// Shelved counts the messages that now wait for a pause or a pace.
+		// Shelved counts the messages that now wait for a pause, a pace or their tenant's turn.
 		Shelved, Expired int
 	}
 	// SettleRetried is a settle that failed and is tried again. The messages

@@ -34,6 +34,7 @@ type fetch struct {
 	known    window.Known
 	mark     floors.Mark
 	hidden   map[dialect.TopicType]hiding // the classes that the read should skip
+	shelf    int                          // the shelf that it reads in place, if any
 	toHold   map[int64]bool               // the keys whose rows it holds; see holdSlowKeys
 
 	items []window.Item
@@ -237,6 +238,7 @@ func (d *driver) prepare(f *fetch, it *window.Item) {
 	it.Flow = c.Flow(it.Parked())
 	it.Due = f.began.Add(-max(0, it.Row.Overdue))
 	it.Gate = d.relay.gates.Of(it.Row.Topic, it.Row.Type)
+	it.Shelf = f.shelf
 	_, it.Unwanted = f.hidden[it.TopicType()]
 	d.crashes.watch(h, it)
 	d.beginTrail(h, c)

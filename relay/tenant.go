@@ -66,6 +66,15 @@ func (d *driver) holdSlowKeys(f *fetch) {
 // shelving reports whether the lane has yet to read messages that it will shelve.
 func (l *lane) shelving() bool { return len(l.census.noisy) > 0 && l.census.through > l.newest }
 
+// passTurn moves a backlog's shelf to the end of the line, once a message gets a call from there.
+func (d *driver) passTurn(h *hold, it *window.Item) {
+	fromShelf := it.Row.LastReason == frozen.TenantText && it.Row.Overdue <= 0
+	if fromShelf && d.relay.shelves.isBacklog(it.Shelf) {
+		const more = true // until a survey shows otherwise
+		d.relay.shelves.served(h.lease.Lane, it.Shelf, more)
+	}
+}
+
 // hadTurn reports whether a parked message must leave its window, so that the next read
 // reaches due retries and other shelves. A slow handler would need minutes for a window.
 func (d *driver) hadTurn(h *hold, it *window.Item) bool {
@@ -73,6 +82,18 @@ func (d *driver) hadTurn(h *hold, it *window.Item) bool {
 		return false
 	}
 	return d.relay.shelves.haveBacklog(h.lease.Lane) && d.reachedOrSetTimer(it.Read.Add(d.cfg.Turn))
+}
+
+// unhideBacklogs asks for a read when a class is no longer hidden. No poll would, if all its messages are on a shelf.
+func (d *driver) unhideBacklogs(h *hold) {
+	if !d.relay.shelves.haveBacklog(h.lease.Lane) {
+		return
+	}
+	for what, hiding := range h.lane.hidden {
+		if d.reachedOrSetTimer(hiding.until) {
+			h.unhide(what)
+		}
+	}
 }
 
 // maxPortion is the most messages to take off a backlog's shelf at a time.
@@ -88,8 +109,8 @@ func (d *driver) portion(h *hold, b dialect.TopicType) int {
 	if queued || h.reader.due.wanted() {
 		return 0
 	}
-	for what, hiding := range h.lane.hidden {
-		if like(what) && !d.reachedOrSetTimer(hiding.until) {
+	for what := range h.lane.hidden {
+		if like(what) {
 			return 0
 		}
 	}

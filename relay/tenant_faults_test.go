@@ -154,6 +154,7 @@ func TestImportStaysShelvedInAnOutage(t *testing.T) {
 			return well.answer(ctx, m)
 		}}}
 		cfg := byTenant
+		cfg.Batch = 100                  // each sweep tries a window
 		cfg.BreakerMax = 3 * time.Second // the breaker opens this long after the last success
 		defer run(t, c.o, shop, cfg)()
 		time.Sleep(2 * time.Second)

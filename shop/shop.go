@@ -210,7 +210,7 @@ type Status struct {
 	// Controls and Obedience are from the same time; see [outbox.Outbox.Controls].
 	Controls  []outbox.Control
 	Obedience outbox.Obedience
-	// Explained lists the topics whose retries in Waits show no fault, because they wait only for a pause or a pace.
+	// Explained lists the topics whose retries in Waits show no fault, because they wait only for a pause, a pace or their tenant's turn.
 	Explained []string
 }
 

@@ -209,6 +209,8 @@ func (m *Member) count(ctx context.Context, b *binding) {
 	var explained []string
 	if err == nil && len(controls) > 0 {
 		obedience, err = b.Obedience(ctx)
+	}
+	if err == nil {
 		explained = statusreport.ExplainedRetries(ctx, b.Outbox, controls, stats, waits)
 	}
 	m.with(func() {

@@ -69,7 +69,7 @@
 // error.type has a small set of values; see [relay.ErrorKind]. Attributes never hold
 // keys, ids or error texts, and hold only the topics in Config.Topics and those of pauses and paces.
 //
-// outbox.undelivered.age leaves out the retries that wait only for a pause or a pace, as
+// outbox.undelivered.age leaves out the retries that wait only for a pause, a pace or their tenant's turn, as
 // `outbox health` does.
 //
 // Payloads and headers appear in neither traces nor metrics. Traces show a key's hash

@@ -163,6 +163,8 @@ func (t *tables) count(ctx context.Context) (r reading, err error) {
 	}
 	if err == nil && len(r.controls) > 0 {
 		r.obedience, err = t.outbox.Obedience(ctx)
+	}
+	if err == nil {
 		r.explained = statusreport.ExplainedRetries(ctx, t.outbox, r.controls, s, r.waits)
 	}
 	return r, err

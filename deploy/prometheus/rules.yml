@@ -281,6 +281,19 @@ groups:
           description: "{{ $value }} messages wait in the broker, which may drop them when its retention ends."
           runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxlaggrows
 
+      - alert: OutboxTenantBacklog
+        # The alerts on ages leave out shelved messages. Without a pause or a pace, those are noisy tenants'.
+        expr: |
+          max by (job, outbox) (outbox_messages{state="shelved"}) > 0
+          unless on (job, outbox) (outbox_pause_age_seconds or outbox_pace_rate)
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: A tenant of {{ or $labels.outbox $labels.job }} has a lasting backlog.
+          description: "{{ $value }} messages are shelved, and the shelves have not been empty for an hour. outbox status names their topics."
+          runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxtenantbacklog
+
       - alert: OutboxPauseForgotten
         expr: max by (job, outbox, topic, type, destination) (outbox_pause_age_seconds{ends="false"}) >= 3600
         labels:

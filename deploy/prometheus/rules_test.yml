@@ -479,6 +479,21 @@ tests:
           - { labels: 'ALERTS{alertname="OutboxOldestMessage",alertstate="firing",job="fails",severity="warning",topic="_OTHER",state="retry"}', value: 1 }
           - { labels: 'ALERTS{alertname="OutboxOldestMessage",alertstate="firing",job="overdue",severity="warning"}', value: 1 }
 
+  - name: a tenant's backlog lasts
+    interval: 1m
+    input_series:
+      - { series: 'outbox_messages{job="noisy",instance="a",state="shelved"}', values: '9000x70' }
+      - { series: 'outbox_messages{job="imported",instance="a",state="shelved"}', values: '9000x40 0x30' }
+      - { series: 'outbox_messages{job="paced",instance="a",state="shelved"}', values: '9000x70' }
+      - { series: 'outbox_pace_rate{job="paced",instance="a"}', values: '50x70' }
+      - { series: 'outbox_messages{job="paused",instance="a",state="shelved"}', values: '9000x70' }
+      - { series: 'outbox_pause_age_seconds{job="paused",instance="a",ends="true",topic="mail"}', values: '0+60x70' }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing",alertname="OutboxTenantBacklog"}
+        eval_time: 65m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="OutboxTenantBacklog",alertstate="firing",job="noisy",severity="warning"}', value: 1 }
+
   - name: a breaker stays open under a pause
     interval: 1m
     input_series:

@@ -21,6 +21,7 @@ type Controls struct {
 	outbox.Obedience
 	// Stranded reports whether messages are shelved, though no pause covers them and no relay runs that would take them.
 	Stranded bool
+	Backlogs Backlogs
 
 	explained map[outbox.Wait]bool // the keys have no age
 }
@@ -36,6 +37,7 @@ func ReadControls(ctx context.Context, o *outbox.Outbox, s outbox.Stats, waits W
 	if err != nil {
 		return c, err
 	}
+	c.Backlogs = readBacklogs(ctx, o, s)
 	relays, err := o.Relays(ctx)
 	served := err != nil || isServed(ctx, o, relays, readNoControls(c.Obedience)) // in doubt, assume that a relay runs
 	if s.Shelved > 0 {

@@ -24,7 +24,7 @@ const (
 	seenByWaits = 100
 )
 
-// Unexplained returns the counts and waits without those that a pause or a pace explains. What remains may
+// Unexplained returns the counts and waits without those that a pause, a pace or a noisy tenant explains. What remains may
 // show a fault. A count stays whole unless all of it is explained.
 func (c Controls) Unexplained(s outbox.Stats, waits Waits) (outbox.Stats, Waits) {
 	left := slices.DeleteFunc(slices.Clone(waits), func(w outbox.Wait) bool { return c.explained[outbox.Wait{Topic: w.Topic, State: w.State}] })
@@ -45,9 +45,9 @@ func (c Controls) Unexplained(s outbox.Stats, waits Waits) (outbox.Stats, Waits)
 	return s, left
 }
 
-// ExplainedRetries returns the topics whose retries wait only because of the controls.
+// ExplainedRetries returns the topics whose retries wait only because of the controls, or for their tenant's turn.
 func ExplainedRetries(ctx context.Context, o *outbox.Outbox, list []outbox.Control, s outbox.Stats, waits Waits) (topics []string) {
-	c := Controls{List: list}
+	c := Controls{List: list, Backlogs: readBacklogs(ctx, o, s)}
 	c.explainIn(ctx, o, s, waits, true)
 	for _, w := range waits {
 		if w.State == outbox.Retry && c.explained[outbox.Wait{Topic: w.Topic, State: w.State}] {
@@ -60,21 +60,29 @@ func ExplainedRetries(ctx context.Context, o *outbox.Outbox, list []outbox.Contr
 // A search returns the first parked messages that match a filter.
 type search func(f outbox.Filter, limit int) ([]outbox.Parked, error)
 
-// explainIn calls explain, and gives its searches of o a glance in all.
+// explainIn notes the waits that the controls and the backlogs explain. It gives its searches of o a glance in all.
 func (c *Controls) explainIn(ctx context.Context, o *outbox.Outbox, s outbox.Stats, waits Waits, served bool) {
 	ctx, cancel := context.WithTimeout(ctx, glance)
 	defer cancel()
 	c.explain(s, waits, served, func(f outbox.Filter, limit int) ([]outbox.Parked, error) {
 		return Within(ctx, glance, func(ctx context.Context) ([]outbox.Parked, error) { return o.Parked(ctx, f, 0, limit) })
 	})
+	for _, w := range waits {
+		if w.State == outbox.Retry && c.Backlogs.explainRetries(ctx, o, w.Topic) {
+			c.explained[outbox.Wait{Topic: w.Topic, State: w.State}] = true
+		}
+	}
 }
 
 // explain notes the waits that the controls explain. served reports whether a running relay obeys them.
 func (c *Controls) explain(s outbox.Stats, waits Waits, served bool, find search) {
-	if !slices.ContainsFunc(c.List, func(one outbox.Control) bool { return one.Paused || one.Rate > 0 }) {
+	delays := slices.ContainsFunc(c.List, func(one outbox.Control) bool { return one.Paused || one.Rate > 0 })
+	if delays || len(c.Backlogs) > 0 {
+		c.explained = make(map[outbox.Wait]bool)
+	}
+	if !delays {
 		return
 	}
-	c.explained = make(map[outbox.Wait]bool)
 	for _, w := range waits {
 		var explained bool
 		switch paused := c.pauses(w.Topic, ""); {

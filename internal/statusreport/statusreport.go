@@ -4,6 +4,7 @@
 //
 //	condition.go             what the counts say about an outbox
 //	explain.go               which waits a pause or a pace explains
+//	tenants.go               noisy tenants' backlogs, and the waits that they explain
 //	unknown.go               controls that match no message
 //	consumer.go, loss.go     a consumer's receivers, and their losses
 //	outcome.go, receipts.go  what became of a consumer's message

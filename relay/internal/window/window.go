@@ -61,7 +61,7 @@ type Item struct {
 	Throttled int
 	// Deadline is by the database's clock, or zero.
 	Deadline time.Time
-	// Shelf goes with the outcome Shelved.
+	// Shelf goes with the outcome Shelved. Until then, it is the shelf that the item's read included.
 	Shelf int
 	// These describe a failure. Until there is one, Due is when a retry came due.
 	Counted bool

@@ -34,7 +34,7 @@ with any backlog. It needs no relay. The states are:
   ready      will be published next
   scheduled  are delayed, and wait for their time
   retry      failed, and will be tried again after a backoff
-  shelved    wait because of a pause or a rate limit (pace)
+  shelved    wait because of a pause, a rate limit (pace) or their tenant's backlog
   held       wait behind a failed or shelved message of their key
   dead       need a person (dead letters): see parked, requeue and discard
 
@@ -100,6 +100,7 @@ type statusReport struct {
 	Published          *published  `json:"published"` // nil if the engine cannot tell
 	waitsReport
 	controlsReport
+	TenantBacklogs int `json:"tenant_backlogs,omitempty"`
 	// ControlsError says why the controls, or the relays that obey them, cannot be read.
 	ControlsError string `json:"controls_error,omitempty"`
 	// Relays is nil if the list cannot be read. RelaysError then says why.
@@ -268,8 +269,8 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		Problems:  append([]string{}, o.Problems(o.Found)...),
 		Warnings:  append(controlWarnings(o, controls), statusreport.Warnings(ctx, o.Outbox, o.Found)...),
 		Advice:    []string{},
-		Published: recent,
-		Consumer:  consumerJSON(consumer), ReceiversError: consumer.Unknown,
+		Published: recent, TenantBacklogs: len(controls.Backlogs),
+		Consumer: consumerJSON(consumer), ReceiversError: consumer.Unknown,
 		controlsReport: controlsJSON(controls),
 	}
 	words := statusreport.ReadWords(ctx, o.Outbox, consumer)
@@ -282,7 +283,11 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	}
 	oldest := o.Address(waitsText(waits, statusreport.TooOld))
 	if age := s.waits.Oldest().Age; age > waits.Oldest().Age {
-		oldest += "; because of a pause or a pace, " + cli.Age(age)
+		cause := "a pause or a pace"
+		if r.TenantBacklogs > 0 {
+			cause = "a tenant's backlog or a control"
+		}
+		oldest += "; because of " + cause + ", " + cli.Age(age)
 	}
 	scheduled := s.text(r.Scheduled)
 	if notices := consumer.Notices(); notices != "" {
@@ -322,6 +327,9 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 			label = "PAUSED"
 		}
 		rows = append(rows, []string{label, controlText(one)})
+	}
+	if r.TenantBacklogs > 0 {
+		rows = append(rows, []string{"tenant backlogs", controls.Backlogs.String()})
 	}
 	if unread != nil {
 		r.ControlsError = unknown(o, unread)
