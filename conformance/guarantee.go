@@ -61,7 +61,7 @@ var guarantees = []guarantee{
 		"Relay/ReadsIntoRoom",
 	}},
 	{"9. Progress", []string{
-		"Relay/CrashingMessageDiesAlone", "Relay/HangingMessagesStopNoOthers", "Relay/SickMessagesStopNoOthers",
+		"Relay/CrashingMessageDiesAlone", "Relay/HangingMessagesStopNoOthers", "Relay/QuietTenantsPass", "Relay/SickMessagesStopNoOthers",
 		"Relay/SickRelayGivesUpItsLanes", "Store/OtherErrorsAreNoLimit",
 	}},
 	{"10. Handled once, in order", []string{"Consumer", "Failover", "Receiver"}},

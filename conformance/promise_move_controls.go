@@ -13,12 +13,8 @@ var moveCarriesControls = Scenario{
 	Needs:   slices.Concat(moveNeeds, []Need{Controls, Rosters}),
 	run: func(t *trial) {
 		const n = 20
-		to := t.destination()
-		for _, o := range to.target.unmet(controlNeeds...) {
-			o.why = "on the target, " + o.why
-			t.omit(o)
-		}
-		if !to.target.meets(controlNeeds...) {
+		to, ok := t.controlledDestination()
+		if !ok {
 			return
 		}
 		t.pace(paced, 50)
@@ -51,4 +47,14 @@ var moveCarriesControls = Scenario{
 		t.verify()
 		t.noAttemptLost()
 	},
+}
+
+// controlledDestination returns a move's target. If that lacks controls, it records the omission, and ok is false.
+func (t *trial) controlledDestination() (to *trial, ok bool) {
+	to = t.destination()
+	for _, o := range to.target.unmet(controlNeeds...) {
+		o.why = "on the target, " + o.why
+		t.omit(o)
+	}
+	return to, to.target.meets(controlNeeds...)
 }

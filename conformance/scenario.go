@@ -37,7 +37,7 @@ func Scenarios() []Scenario {
 		poisonAhead, badRoute, corruptHeaders, backoffGrows, backoffSurvivesRestart,
 		retriesFollowOneSchedule, backoffCountsFromFailure,
 		outageConsumesNoAttempts, outageOfOneDestination, outageInMidBatch, slowTopic,
-		sickMessages, hangingMessages, crashingMessage, sickRelay,
+		sickMessages, hangingMessages, crashingMessage, sickRelay, quietTenantsPass,
 		gracefulStop, backToWork, laneMoves, claimableAtOnce, readsIntoRoom, delayed, delayedTwin,
 		slowPublish, killedBesideSlow,
 		fenceHoldsTheLane,
@@ -72,7 +72,7 @@ func Scenarios() []Scenario {
 		routineRevisions, routineRevisionsAtOnce, routineInbox, routineInboxAtOnce, routineCancels,
 		purgeOnlyDone, purgeOneOfMany, purgeUnderLoad, partitionsLoseNothing,
 		moveCarriesEverything, moveFencesBothSides, moveForwards, moveRefusesWrongTargets, moveTakenOver,
-		moveCanceled, moveCarriesRoutines, moveCarriesControls, moveResumesAfterCuts, moveResumesAfterKills,
+		moveCanceled, moveCarriesRoutines, moveCarriesControls, moveCarriesBacklogs, moveResumesAfterCuts, moveResumesAfterKills,
 		idleCostFlat, oldSnapshotOpen, holdIsCheap, pausedBacklogIsCheap,
 		everythingAtOnce,
 	}

@@ -57,7 +57,7 @@ func (c *crashes) watch(h *hold, it *window.Item) {
 			it.Kind = window.Unsent
 			it.Err = errUnreleased
 		}
-	case it.Row.LastReason == frozen.TenantText && c.now.Sub(h.lane.inheritedAt) < watchShelves:
+	case wasNoisy(it) && c.now.Sub(h.lane.inheritedAt) < watchShelves:
 		it.Watched = true
 	case last != frozen.Begun && last != frozen.Crashed:
 		it.Watched = h.reader.due.inherited || last == frozen.Unreleased

@@ -86,7 +86,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 		it.Throttled++
 	case unavailable || timeout && !f.Class.CountsTimeouts:
 		f.Fail(timeout)
-		outage := class.Outage{Err: err, Began: c.Began, Local: !unavailable || IsBackpressure(err)}
+		outage := class.Outage{Err: err, Began: c.Began, New: wasNoisy(it), Local: !unavailable || IsBackpressure(err)}
 		if failedBefore(it) {
 			outage.Age = it.Row.Age
 		}

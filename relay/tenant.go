@@ -16,6 +16,9 @@ import (
 // errNoisy is the reason of a message on a backlog's shelf.
 var errNoisy = errors.New(frozen.TenantText)
 
+// wasNoisy reports whether a message was put on a backlog's shelf, and has not been tried since.
+func wasNoisy(it *window.Item) bool { return it.Row.LastReason == frozen.TenantText }
+
 // shelveNoisy shelves the new messages that the lane's count has found to be noisy. The rest of their keys is held.
 func (d *driver) shelveNoisy(h *hold) {
 	c := &h.lane.census
@@ -68,7 +71,7 @@ func (l *lane) shelving() bool { return len(l.census.noisy) > 0 && l.census.thro
 
 // passTurn moves a backlog's shelf to the end of the line, once a message gets a call from there.
 func (d *driver) passTurn(h *hold, it *window.Item) {
-	fromShelf := it.Row.LastReason == frozen.TenantText && it.Row.Overdue <= 0
+	fromShelf := wasNoisy(it) && it.Row.Overdue <= 0
 	if fromShelf && d.relay.shelves.isBacklog(it.Shelf) {
 		const more = true // until a survey shows otherwise
 		d.relay.shelves.served(h.lease.Lane, it.Shelf, more)

@@ -154,8 +154,7 @@ func TestImportStaysShelvedInAnOutage(t *testing.T) {
 			return well.answer(ctx, m)
 		}}}
 		cfg := byTenant
-		cfg.Batch = 100                  // each sweep tries a window
-		cfg.BreakerMax = 3 * time.Second // the breaker opens this long after the last success
+		cfg.Batch = 100 // each sweep tries a window
 		defer run(t, c.o, shop, cfg)()
 		time.Sleep(2 * time.Second)
 		down.Store(true)
@@ -217,4 +216,29 @@ func TestTenantIsChecked(t *testing.T) {
 			t.Errorf("%q: got %v, want an error with %q", setting, err, want)
 		}
 	}
+}
+
+// However many tenants are noisy, most shelves stay free for controls.
+func TestManyImportsShareAShelf(t *testing.T) {
+	withControls(t, 1, func(t *testing.T, c *controlled) {
+		c.importing(40, 40, 40)
+		shop := shopTaking(200 * time.Millisecond)
+		drain(t, c.o, shop, byTenant)
+		shop.wantAll(t, "orders", 1600)
+		if n := len(c.rules()); n != control.MaxBacklogs+1 {
+			t.Errorf("%d shelves are reserved, want %d and a shared one", n, control.MaxBacklogs)
+		}
+	})
+}
+
+// A tenant that is noisy again renews its reservation, or a relay could delete it just before the shelf fills.
+func TestImportRenewsItsShelf(t *testing.T) {
+	duringImport(t, func(t *testing.T, c *controlled, _ *broker) {
+		time.Sleep(9 * time.Minute)
+		c.importing(1, imported, 0)
+		time.Sleep(2 * time.Minute)
+		if rules := c.rules(); len(rules) != 1 {
+			t.Errorf("got the rules %v, want one", rules)
+		}
+	})
 }

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -247,3 +249,39 @@ func TestBacklogOfQuietTenantsStaysReady(t *testing.T) {
 		}
 	})
 }
+
+// batchShop has one handler of batches, which takes 300 ms for up to 50 messages.
+type batchShop struct {
+	*service
+	handler handling.Rules
+	batches atomic.Int64
+}
+
+func (s *batchShop) Classify(_, messageType string) relay.Class {
+	return relay.Class{Name: messageType, Rules: &s.handler}
+}
+
+func (s *batchShop) Publish(ctx context.Context, messages []relay.Message) []error {
+	s.batches.Add(1)
+	time.Sleep(300 * time.Millisecond)
+	return s.service.Publish(ctx, messages)
+}
+
+func TestImportKeepsItsBatches(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
+	withControls(t, 2, func(t *testing.T, c *controlled) {
+		c.importing(2, 2000, 1000)
+		shop := &batchShop{service: shopTaking(0), handler: handling.Rules{Registered: true, Calls: 2, Batch: 50}}
+		shop.ordered = true
+		defer run(t, c.o, shop, byTenant)()
+		c.wantQuiet(shop.broker, "live", 3*time.Second)
+		time.Sleep(20 * time.Second)
+		shop.wantAll(t, "orders", 4010)
+		if n := shop.batches.Load(); n > 120 {
+			t.Errorf("the handler got %d batches, and 80 full ones would do", n)
+		}
+	})
+}
+
+// KeepsOrder is false, as a consumer's is, although a batch has several messages of a key.
+func (*batchShop) KeepsOrder() bool { return false }

@@ -95,7 +95,7 @@ func (p publisher) Publish(ctx context.Context, messages []relay.Message) []erro
 	own := p.enter(messages)
 	name := p.process.name + string(messages[0].Payload)
 	time.Sleep(p.Latency + p.noise(name, 10*ms))
-	if messages[0].Type == bulkClass {
+	if strings.HasPrefix(messages[0].Key, "bulk") {
 		time.Sleep(p.BulkCall)
 	}
 	errs, worst := p.deliver(messages, own)

@@ -15,9 +15,17 @@ const firstBulk = 2 * firstControlled
 const bulkClass = "bulk0"
 
 func planOf(seed uint64, r *rand.Rand) *plan {
-	if seed < firstBulk {
+	switch {
+	case seed < firstBulk:
 		return newPlan(r)
+	case seed < firstTenants:
+		return bulkPlan(r)
+	default:
+		return tenantPlan(r)
 	}
+}
+
+func bulkPlan(r *rand.Rand) *plan {
 	p := &plan{
 		Lanes: pick(r, 1, 2, 8), Relays: pick(r, 1, 1, 2),
 		Config: relay.Config{

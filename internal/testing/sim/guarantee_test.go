@@ -21,6 +21,7 @@ const (
 	otherLanes
 	noRoom
 	behindBulk
+	behindTenant
 	noCall
 	fewCalls
 	failingLane
@@ -71,6 +72,9 @@ var guarantee = [...]struct {
 	}},
 	behindBulk: {"another type's [backlog](scheduling.md#backlogs) is ahead of it, in a consumer", "1 s + one call + 0.1 s for each window ahead", func(s *situation) time.Duration {
 		return time.Second + s.anyCall + times(s.windows, 100*ms)
+	}},
+	behindTenant: {"a [noisy tenant](scheduling.md#tenants) has a backlog in its lane", "`Turn` + 1 s + two calls + 0.1 s for each window ahead", func(s *situation) time.Duration {
+		return s.Turn + time.Second + 2*s.anyCall + times(s.windows, 100*ms)
 	}},
 	noCall: {"all the relay's calls are in use", "one call", func(s *situation) time.Duration { return s.anyCall }},
 	fewCalls: {"the relay has fewer than four calls for each class", "two calls × classes, for each call or window ahead", func(s *situation) time.Duration {

@@ -57,6 +57,7 @@ type plan struct {
 	// Bulk is the size of a backlog of one sound type, and BulkCall the time of its calls.
 	Bulk     int
 	BulkCall time.Duration
+	Noisy    int // the tenants that share this backlog
 	// Storm lists the temporary faults.
 	Storm []string
 	// Operation is nil unless an operator acts.

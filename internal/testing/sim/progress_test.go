@@ -51,6 +51,7 @@ type laneView struct {
 	retries map[string]int // its due rows
 	backlog bool
 	failing bool
+	shelved bool
 }
 
 // checkProgress checks guarantee 9 at a tick. It reports whether a healthy message from before
@@ -92,6 +93,7 @@ func (w *world) checkProgress(before time.Time) (waits bool) {
 			visit(row, true)
 		}
 		keys[row.KeyHash.V] = keys[row.KeyHash.V] || row.Blocking
+		lanes[row.Lane].shelved = lanes[row.Lane].shelved || row.State == dialect.Retry && row.Shelf() >= 0
 		lanes[row.Lane].failing = lanes[row.Lane].failing || row.State == dialect.Retry && row.Shelf() < 0
 	}
 	for i := range w.store.ReadyRows {
@@ -138,6 +140,12 @@ func (w *world) observeCauses(m *message, l *laneView, backlogs int) {
 	applies[noRoom] = others >= w.window() || w.lanes[m.lane].messages >= w.window() || 2*w.all.messages >= w.Config.Workers*w.batch()
 	if w.Bulk > 0 { // only the stricter row applies
 		applies[behindBulk], applies[noRoom] = others > 0, false
+	}
+	if w.Noisy > 0 {
+		applies[behindTenant], applies[behindBulk] = others > 0 || l.shelved, false
+		if wait.retry && len(w.Storm) > 0 { // a fault turns a part of the backlog into retries of its class
+			applies[ownClass], wait.own, wait.longest[0] = true, max(wait.own, l.retries[bulkClass]), w.BulkCall
+		}
 	}
 	applies[noCall] = slices.ContainsFunc(w.processes, func(p *process) bool { return time.Since(p.full) <= tick || w.isFull(p) })
 	applies[fewCalls] = applies[noCall] && (w.Ordered || w.slots() < 4*w.classes())

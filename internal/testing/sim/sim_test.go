@@ -35,6 +35,7 @@ func TestFixedSeeds(t *testing.T) {
 	runRange(t, 0, everydaySeeds)
 	for seed := range uint64(6) {
 		run(t, firstBulk+seed)
+		run(t, firstTenants+seed)
 	}
 	// These seeds cover cases that few random seeds reach.
 	for _, seed := range []uint64{
@@ -52,10 +53,11 @@ func TestFixedSeeds(t *testing.T) {
 }
 
 func TestMoreFixedSeeds(t *testing.T) {
-	long.Nightly(t, "runs 264 further seeds")
+	long.Nightly(t, "runs 288 further seeds")
 	runRange(t, everydaySeeds, 200)
 	for seed := uint64(6); seed < 30; seed++ {
 		run(t, firstBulk+seed)
+		run(t, firstTenants+seed)
 	}
 }
 
@@ -69,7 +71,11 @@ func TestFreshSeeds(t *testing.T) {
 		t.Skip("set OUTBOX_SIM to a number of seeds")
 	}
 	for range n {
-		run(t, rand.Uint64N(firstBulk+firstBulk/10))
+		seed := rand.Uint64N(firstBulk + firstBulk/10)
+		if seed >= firstBulk && seed%2 == 1 {
+			seed += firstTenants - firstBulk
+		}
+		run(t, seed)
 	}
 }
 

@@ -123,6 +123,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	w.identity.Receives = w.Wakes > 0
 	w.store = memory.New(w.Lanes)
 	w.store.Full, w.store.Lax, w.store.Server = w.Full, w.Lax, 1
+	w.store.Controlled = w.Noisy > 0
 	if seed >= firstControlled && seed < firstBulk {
 		w.planControls()
 	}
@@ -319,6 +320,7 @@ func (w *world) send(class, key string, own ailment, delay time.Duration, late b
 	if w.Typed {
 		m.Topic, m.Type = "t", class
 	}
+	w.giveTenant(m)
 	switch class {
 	case briefClass:
 		m.deadline = time.Now().Add(w.Operation.MaxAge)

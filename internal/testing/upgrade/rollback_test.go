@@ -50,6 +50,9 @@ func TestRollback(t *testing.T) {
 			if release.Schema > 3 { // the first release cannot move
 				t.Run("move", func(t *testing.T) { engines[len(engines)-1].finishMove(t, path) })
 			}
+			if release.AtLeast("0.4.0") {
+				t.Run("tenants", func(t *testing.T) { testTenants(t, path) })
+			}
 			if release.AtLeast("0.5.0") {
 				t.Run("marks", func(t *testing.T) { testMarks(t, source, path) })
 			}
