@@ -1336,7 +1336,7 @@ WITH gone AS (
 ), copied AS (
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
-    CASE WHEN reason NOT IN ('it waits for a pause or a pace', 'its lane was not released', 'a try began after its lane was taken over')
+    CASE WHEN reason NOT IN ('it waits for a pause or a pace', 'its tenant has a backlog, and other tenants pass it', 'its lane was not released', 'a try began after its lane was taken over')
     THEN 'its deadline passed: ' || substr(reason, 1, length(reason) - CASE WHEN octet_length(reason) > 1979 THEN 21 ELSE 0 END)
     ELSE 'its deadline passed' END
     FROM gone ORDER BY seq, pos

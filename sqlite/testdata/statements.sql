@@ -556,7 +556,7 @@ ORDER BY seq;
 -- expireParked
 INSERT INTO "order ""x""_done" (lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload, attempts, outcome, reason)
 SELECT lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload, attempts, 'discarded',
-    CASE WHEN reason NOT IN ('it waits for a pause or a pace', 'its lane was not released', 'a try began after its lane was taken over')
+    CASE WHEN reason NOT IN ('it waits for a pause or a pace', 'its tenant has a backlog, and other tenants pass it', 'its lane was not released', 'a try began after its lane was taken over')
     THEN 'its deadline passed: ' || substr(reason, 1, length(reason) - CASE WHEN length(CAST(reason AS BLOB)) > 1979 THEN 21 ELSE 0 END)
     ELSE 'its deadline passed' END
 FROM "order ""x""_parked"
