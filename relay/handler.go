@@ -65,6 +65,9 @@ func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handl
 	if leased.Err() != nil {
 		return all(len(messages), context.Cause(leased))
 	}
+	if rules.WithoutTx {
+		return r.handleWithoutTx(leased, rules.Timeout, call, messages)
+	}
 	var over atomic.Bool
 	defer over.Store(true)
 	call.Owns = func(ctx context.Context) bool {
@@ -80,6 +83,18 @@ func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handl
 	errs := r.publish(ctx, rules.Timeout, handlerTimeoutError{}, messages) //nolint:contextcheck // the call outlives the lease
 	if len(errs) > 1 && hasNoResult(errs[0]) {
 		return all(len(errs), fmt.Errorf("%w: %w", &handling.SplitError{Cause: "it has no result"}, errs[0]))
+	}
+	return errs
+}
+
+// handleWithoutTx calls a handler with one message. The call ends with the lease, since no transaction makes the lane's next owner wait.
+func (r *Relay) handleWithoutTx(leased context.Context, timeout time.Duration, call handling.Call, messages []Message) []error {
+	record, cancel := handling.NewRecord() //nolint:contextcheck // a record may still succeed just after leased has ended
+	defer cancel()
+	call.Record = record
+	errs := r.publish(handling.WithCall(leased, call), timeout, handlerTimeoutError{}, messages)
+	if errors.Is(errs[0], errPublishTimeout) { // perhaps only the record is slow
+		errs[0] = record.Await(leased, errs[0])
 	}
 	return errs
 }

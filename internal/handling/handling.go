@@ -14,7 +14,7 @@ const DefaultTimeout = 10 * time.Second
 
 // Rules say how a relay calls one handler. A zero field leaves the relay's own setting in force.
 //
-// A call under rules outlives its lane's lease. The handler's transaction may be what keeps the relay from
+// A call with a transaction outlives its lane's lease. The handler's transaction may be what keeps the relay from
 // renewing that lease, and the inbox makes the next owner wait for its outcome.
 type Rules struct {
 	Consumer           *Consumer
@@ -32,6 +32,8 @@ type Rules struct {
 	Wait  time.Duration
 	// Shares reports whether a batch is a shared transaction, which calls the handler once for each message.
 	Shares bool
+	// WithoutTx reports whether the handler has no transaction. Its call ends with the lease, as a publisher's does.
+	WithoutTx bool
 	// Enter, if set, waits until a call may begin. The wait does not count toward the timeout.
 	Enter func(context.Context) (leave func(), err error)
 	// Inbox, if set, is where the handler records its messages. The relay then keeps a trail for each lane.
@@ -54,6 +56,8 @@ type Call struct {
 	MayGoOn func(deadline time.Time) bool
 	// Trail, if set, is what the call follows in its lane.
 	Trail *trail.Trail
+	// Record is set if the handler has no transaction.
+	Record *Record
 }
 
 type callKey struct{}
