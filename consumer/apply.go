@@ -104,6 +104,9 @@ func (c *Consumer) apply(contexts []context.Context, messages []relay.Message) (
 	if len(places) == 0 {
 		return outcomes, nil
 	}
+	if t.handler.withoutTx {
+		return c.applyWithoutTx(contexts[0], t.handler, messages)
+	}
 	if err := c.transact(t.contexts[0], t); err != nil {
 		return nil, err
 	}
@@ -126,10 +129,8 @@ func (c *Consumer) transact(ctx context.Context, t *transaction) error {
 		ctx, cancel = context.WithTimeoutCause(ctx, h.timeout, late)
 		defer cancel()
 	}
-	if c.outbox.Dialect().Capabilities().SingleWriter {
-		end := c.budget.pacer.begin(ctx)
-		defer end()
-	}
+	end := c.budget.beginWrite(ctx)
+	defer end()
 	ctx = handling.WithTimeout(ctx)
 	t.step = c.nextStep(ctx)
 	if err := t.run(ctx); err != nil {

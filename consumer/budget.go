@@ -21,6 +21,7 @@ import (
 type budget struct {
 	outbox *outbox.Outbox // any that uses the pool
 	pacer  pacer
+	writer chan struct{} // full during a turn at a single write lock
 
 	mu        sync.Mutex
 	consumers int
@@ -47,7 +48,7 @@ func joinBudget(o *outbox.Outbox) *budget {
 	defer budgets.Unlock()
 	b := budgets.of[id].Value()
 	if b == nil {
-		b = &budget{outbox: o}
+		b = &budget{outbox: o, writer: make(chan struct{}, 1)}
 		budgets.of[id] = weak.Make(b)
 		runtime.AddCleanup(b, func(id any) {
 			budgets.Lock()

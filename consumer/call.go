@@ -118,15 +118,20 @@ func cloneMessages(messages []relay.Message) []relay.Message {
 	return clones
 }
 
-// callOne calls the type's handler with index i, and turns its panic into an error.
-func (t *transaction) callOne(ctx context.Context, i int, messages []relay.Message) (err error) {
+// callOne calls the type's handler with index i.
+func (t *transaction) callOne(ctx context.Context, i int, messages []relay.Message) error {
+	t.ran = true
+	return t.handler.run[i].call(ctx, t.tx, messages)
+}
+
+// call calls f, and turns its panic into an error.
+func (f handlerFunc) call(ctx context.Context, tx any, messages []relay.Message) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = &panicError{value: v, place: panicPlace()}
 		}
 	}()
-	t.ran = true
-	return t.handler.run[i](context.WithValue(ctx, messagesKey{}, messages), t.tx, messages)
+	return f(context.WithValue(ctx, messagesKey{}, messages), tx, messages)
 }
 
 type panicError struct {

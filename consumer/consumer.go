@@ -40,6 +40,9 @@
 // handler that hangs then delays all keys, so keep the timeout short. With a single writer,
 // handlers also leave the lock free for a sixth of the time.
 //
+// A handler that only calls another service needs no connection. Add it with [HandleWithoutTx]. It then runs
+// at least once, and these limits do not apply to it.
+//
 // # Without a source
 //
 // Without Config.Source, the consumer handles whatever is in its outbox. That may be put there by
@@ -51,10 +54,12 @@ package consumer
 // Where to change what:
 //
 //   - open.go prepares the tables, and ready.go says whether handlers can run.
+//   - run.go runs the receiver and the relay, and concurrency.go says how many calls that relay gets.
 //   - handle.go registers handlers, and settings.go has their limits. unknown.go has the types without one.
 //   - share.go says whose transactions may be shared.
 //   - apply.go takes a relay's messages. transaction.go records them, and call.go calls the handler.
 //   - internal/once/ retries that transaction, and resolves a commit without an answer.
+//   - withouttx.go calls a handler that has no transaction, and records its message afterwards.
 //   - internal/trail/ has what a handler checks after a failover.
 //   - early.go deals with a commit in the middle of a handler.
 //   - budget.go shares a pool among handlers, pace.go a single write lock, and conflict.go ends their deadlocks.
@@ -65,6 +70,7 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -90,7 +96,8 @@ type Config struct {
 	// Handlers holds the settings of all handlers. [Consumer.Configure] overrides them for one type.
 	Handlers Settings
 	// Concurrency is the most handlers that run at a time, of all types together. The pool may allow fewer.
-	// Default: 16, or a handler's own Concurrency if that is higher.
+	// Default: 16, or a handler's own Concurrency if that is higher. With [HandleWithoutTx], the default is
+	// also at least two for each type with a transaction, since a handler that waits for the pool counts too.
 	Concurrency int
 	// UnknownWait is how long a message is retried if no handler has its type, so that a deploy can add one. That costs
 	// no attempts, and holds the message's key. Default: 1h, or [NoWait] with SkipUnknown.
@@ -149,6 +156,7 @@ type Consumer struct {
 	started    atomic.Bool
 	wrongSetup atomic.Pointer[sqltx.SetupError]
 	budget     *budget
+	fitted     sync.Once // for fitToPool
 	rivals     rivals
 	outboxID   atomic.Pointer[string] // the identity of the outbox, once it is known
 	receipts   receipts

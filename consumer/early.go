@@ -60,14 +60,14 @@ func (c *Consumer) flags(ids []string) (flags []string) {
 	return flags
 }
 
-// insertWithFlags is like [transaction.insert] for t.ids and their flags. It fails with [errUnfinished] if a flag remains.
+// insertWithFlags is like [Consumer.insert] for t.ids and their flags. It fails with [errUnfinished] if a flag remains.
 func (t *transaction) insertWithFlags(ctx context.Context, tx dialect.Tx) (isNew []bool, err error) {
 	c := t.consumer
 	ids := t.ids
 	if c.flagUse == writesFlags {
 		ids = slices.Concat(ids, t.flags)
 	}
-	isNew, err = t.insert(ctx, tx, ids)
+	isNew, err = c.insert(ctx, tx, t.step, ids)
 	if err != nil {
 		return nil, err
 	}

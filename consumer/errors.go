@@ -35,6 +35,10 @@ func RetryLater(err error, delay time.Duration) error {
 	return &handling.LaterError{Err: err, Delay: min(delay, longest)}
 }
 
+func zeroIDError() error {
+	return &outbox.InvalidError{Field: "message id", Reason: "is the zero UUID, so different messages would count as duplicates"}
+}
+
 // A codecError is about one payload, even in a batch.
 type codecError struct{ error }
 
@@ -49,7 +53,7 @@ func decodeError(err error) error {
 	return Permanent(err)
 }
 
-// markError marks the error of a transaction for the relay. It records a panic, so that the second is permanent.
+// markError marks the error of a transaction for the relay.
 func (t *transaction) markError(ctx context.Context, err error) error {
 	c := t.consumer
 	err = pool.Explain(c.engine, c.outbox.DB(), err)
@@ -80,8 +84,13 @@ func (t *transaction) markError(ctx context.Context, err error) error {
 	if t.batch && !outage {
 		return &handling.SplitError{Cause: err.Error()}
 	}
+	return c.markPanic(ctx, &t.messages[0], err)
+}
+
+// markPanic records a handler's panic, and makes the message's second one permanent. Other errors stay as they are.
+func (c *Consumer) markPanic(ctx context.Context, m *relay.Message, err error) error {
 	if _, panicked := errors.AsType[*panicError](err); panicked {
-		repeated := c.recordFact(ctx, "panic "+t.messages[0].ID.String())
+		repeated := c.recordFact(ctx, "panic "+m.ID.String())
 		if repeated {
 			return Permanent(err)
 		}

@@ -55,6 +55,32 @@ func ExampleMessage() {
 	// Output: order-42 acme 1
 }
 
+// A job that only calls another service holds no connection. It may run again, so it sends an idempotency key.
+func ExampleHandleWithoutTx() {
+	ctx := context.Background()
+	billing := openBilling(ctx, consumer.Config{})
+	mailed := make(map[string]bool)
+	mailReceipt := func(_ context.Context, idempotencyKey string, order Order) error {
+		if mailed[idempotencyKey] {
+			fmt.Println("the mailer drops a repeat")
+			return nil
+		}
+		mailed[idempotencyKey] = true
+		fmt.Println("mailed a receipt for", order.Cents)
+		return errors.New("the mailer's answer was lost")
+	}
+	consumer.HandleWithoutTx(billing, OrderPlaced, func(ctx context.Context, order Order) error {
+		return mailReceipt(ctx, consumer.Message(ctx).ID.String(), order)
+	})
+
+	if err := outboxtest.Deliver(ctx, billing, orderMessage("order-42", 1999)); err != nil {
+		log.Fatal(err)
+	}
+	// Output:
+	// mailed a receipt for 1999
+	// the mailer drops a repeat
+}
+
 // With ShareTx, the handler still gets one message at a time, but a backlog takes fewer commits.
 func ExampleConsumer_Configure() {
 	ctx := context.Background()

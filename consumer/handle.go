@@ -17,22 +17,23 @@ import (
 
 // A handler applies the messages of one type.
 type handler struct {
-	begin    func(context.Context, *sql.DB, *sql.TxOptions) (tx any, own outbox.Tx, err error)
-	beginID  sqltx.BeginID
-	run      []handlerFunc // in the order of registration; nil for types that have none
-	topic    string        // of its events, if any names one
-	batches  bool
-	settings Settings
-	timeout  time.Duration // from the settings, or 0
-	rules    handling.Rules
-	running  int // guarded by the budget
+	begin     func(context.Context, *sql.DB, *sql.TxOptions) (tx any, own outbox.Tx, err error)
+	beginID   sqltx.BeginID
+	run       []handlerFunc // in the order of registration; nil for types that have none
+	topic     string        // of its events, if any names one
+	batches   bool
+	withoutTx bool // it then has no begin
+	settings  Settings
+	timeout   time.Duration // from the settings, or 0
+	rules     handling.Rules
+	running   int // guarded by the budget
 }
 
 // A handlerFunc decodes messages, and calls one of the user's functions.
 type handlerFunc func(ctx context.Context, tx any, messages []relay.Message) error
 
 // Handle adds f as a handler of the event's type, in any topic. It panics if the type is empty. To change
-// the type's timeout or its retries, see [Consumer.Configure].
+// the type's timeout or its retries, see [Consumer.Configure]. If f only calls another service, use [HandleWithoutTx].
 //
 // What f writes in tx, the record of the message and whatever f enqueues in tx commit together. Anything else,
 // such as an HTTP call, may happen again. f must return the error of any failed statement, must
@@ -98,19 +99,25 @@ func register[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], ba
 		typed, _ := tx.(Tx)
 		return f(ctx, typed, values)
 	}
-	added := &handler{begin: untyped(begin), beginID: sqltx.IDOfBegin(begin), batches: batches, topic: event.Topic, run: []handlerFunc{run}}
-	if h := c.handlers[event.Type]; h == nil {
-		c.handlers[event.Type] = added
+	c.add(event.Type, &handler{begin: untyped(begin), beginID: sqltx.IDOfBegin(begin), batches: batches, topic: event.Topic, run: []handlerFunc{run}})
+}
+
+// add adds a handler to those of a type.
+func (c *Consumer) add(messageType string, added *handler) {
+	if h := c.handlers[messageType]; h == nil {
+		c.handlers[messageType] = added
 	} else if err := h.join(added); err != nil {
-		panic(fmt.Sprintf("consumer: type %q has a handler already, and %v", event.Type, err))
+		panic(fmt.Sprintf("consumer: type %q has a handler already, and %v", messageType, err))
 	}
 	c.deriveRules()
 	c.identity.Announce()
 }
 
-// join appends the functions of added to those of h, if they can run in one transaction.
+// join appends the functions of added to those of h, if they can run together.
 func (h *handler) join(added *handler) error {
 	switch {
+	case h.withoutTx != added.withoutTx:
+		return errors.New("only one of them has a transaction: let that one enqueue a job of another type for the other, or add a second consumer")
 	case h.batches != added.batches:
 		return errors.New("a batch handler cannot share a transaction with a handler of single messages: use HandleBatch for both or neither, or add a second consumer")
 	case h.beginID != added.beginID:

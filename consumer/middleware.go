@@ -13,7 +13,7 @@ type Outcome string
 
 // The outcomes.
 const (
-	Handled   Outcome = "handled"   // the handler ran, and its transaction committed
+	Handled   Outcome = "handled"   // the handler succeeded, and the message is recorded
 	Duplicate Outcome = "duplicate" // the message was handled before
 	Skipped   Outcome = "skipped"   // no handler has its type; see [Consumer.Ignore] and Config.SkipUnknown
 )

@@ -8,6 +8,27 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
+// beginWrite waits for a turn at the engine's single write lock, if it has one, or until ctx ends. Handlers' transactions and the records of
+// handlers without one take turns, so neither starves the other or fills the pacer's delays. Call end after the transaction.
+func (b *budget) beginWrite(ctx context.Context) (end func()) {
+	if !b.outbox.Dialect().Capabilities().SingleWriter {
+		return func() {}
+	}
+	select {
+	case b.writer <- struct{}{}:
+	case <-ctx.Done():
+		return func() {}
+	}
+	pass := sync.OnceFunc(func() { <-b.writer })
+	release := context.AfterFunc(ctx, pass) // the transaction then rolls back, even if its handler hangs
+	paced := b.pacer.begin(ctx)
+	return func() {
+		paced()
+		release()
+		pass()
+	}
+}
+
 // A pacer leaves a single write lock free for a sixth of the time. Writers poll for such a lock, so handlers
 // that follow each other without a delay would starve the receiver, the relay and the service itself.
 type pacer struct {

@@ -94,7 +94,9 @@ func (c *Consumer) Configure(messageType string, s Settings) {
 	switch {
 	case h == nil:
 		err = errors.New("it has no handler: call Handle first")
-	case h.batches:
+	case h.withoutTx && (s.ShareTx || s.BatchSize > 1 || s.BatchWait != 0):
+		err = errors.New("its handler has no transaction, and takes one message at a time: leave out ShareTx, BatchSize and BatchWait, and raise Concurrency instead")
+	case h.batches, h.withoutTx:
 	case s.BatchWait != 0:
 		err = errors.New("its handler takes one message at a time: use HandleBatch, or leave out BatchWait")
 	case s.BatchSize != 0 && !s.or(c.cfg.Handlers).ShareTx:
@@ -141,6 +143,9 @@ func (c *Consumer) rulesOf(h *handler, s Settings) handling.Rules {
 		Enter: func(ctx context.Context) (func(), error) { return c.budget.enter(ctx, h, c.notes.log) },
 	}
 	switch {
+	case h.withoutTx:
+		r.WithoutTx = true
+		r.Enter = nil
 	case h.batches:
 		r.Batch = cmp.Or(s.BatchSize, defaultBatchSize)
 		r.Wait = cmp.Or(s.BatchWait, defaultBatchWait)

@@ -16,7 +16,7 @@ func AllowShareTx[Tx any](c *Consumer, begin Begin[Tx]) {
 	c.beforeStart("AllowShareTx")
 	id := sqltx.IDOfBegin(begin)
 	for _, h := range c.handlers {
-		if h.beginID == id {
+		if !h.withoutTx && h.beginID == id {
 			c.shareable = append(c.shareable, id)
 			c.deriveRules()
 			return
@@ -35,7 +35,7 @@ func (c *Consumer) reportUnshared(ctx context.Context) {
 	var types []string
 	for name, h := range c.handlers {
 		s := h.settings.or(c.cfg.Handlers)
-		wanted := s.ShareTx && s.BatchSize != 1 && !h.batches
+		wanted := s.ShareTx && s.BatchSize != 1 && !h.batches && !h.withoutTx
 		if wanted && !c.mayShare(h) {
 			types = append(types, name)
 		}

@@ -99,7 +99,7 @@ func (t *transaction) record(ctx context.Context, tx dialect.Tx) (bool, error) {
 	c := t.consumer
 	for i := range t.messages {
 		if t.messages[i].ID == [16]byte{} {
-			return false, once.Refuse(&outbox.InvalidError{Field: "message id", Reason: "is the zero UUID, so different messages would count as duplicates"})
+			return false, once.Refuse(zeroIDError())
 		}
 	}
 	ids, first := sqlstore.LockOrder(len(t.messages), func(i int) string { return t.messages[i].ID.String() })
@@ -157,12 +157,11 @@ func (t *transaction) recordRevision(ctx context.Context, tx dialect.Tx, m *rela
 }
 
 // insert adds ids to the inbox, and reports which are new.
-func (t *transaction) insert(ctx context.Context, tx dialect.Tx, ids []string) ([]bool, error) {
-	first, err := t.step.Begin(ctx, tx, ids[0])
+func (c *Consumer) insert(ctx context.Context, tx dialect.Tx, step *trail.Step, ids []string) ([]bool, error) {
+	first, err := step.Begin(ctx, tx, ids[0])
 	if err != nil {
 		return nil, err
 	}
-	c := t.consumer
 	rest, err := c.engine.RecordAll(ctx, tx, c.cfg.Name, ids[len(first):])
 	return append(first, rest...), err
 }

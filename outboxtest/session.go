@@ -10,6 +10,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -55,6 +56,9 @@ func takeTurns(ctx context.Context, db *sql.DB) (restore func(), err error) {
 // explainTimeouts is a [relay.Middleware] that spares a handler that waits for a second connection its further attempts.
 func explainTimeouts(ctx context.Context, messages []relay.Message, next relay.Publisher) []error {
 	errs := next.Publish(ctx, messages)
+	if handling.CallOf(ctx).Record != nil { // the handler has no transaction, so it may use the pool
+		return errs
+	}
 	for i, err := range errs {
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			errs[i] = relay.Permanent(fmt.Errorf("%w: the test runs in one transaction, so the handler must query through its tx, not the pool", err))

@@ -91,3 +91,21 @@ func TestDeliverInOneTransactionNamesAQueryOfThePool(t *testing.T) {
 		}
 	})
 }
+
+func TestDeliverInOneTransactionRetriesAHandlerWithoutTx(t *testing.T) {
+	long.Slow(t, "waits for a handler's timeout")
+	onEach(t, func(t *testing.T, f *storetest.Fixture) {
+		box, c := inOneTransaction(t, f)
+		consumer.HandleWithoutTx(c, outbox.Event[struct{}]{Type: "placed"}, func(ctx context.Context, _ struct{}) error {
+			if consumer.Message(ctx).Attempt == 1 {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			return box.DB().PingContext(ctx)
+		})
+		c.Configure("placed", consumer.Settings{Timeout: 3 * time.Second})
+		if err := outboxtest.Deliver(t.Context(), c, outbox.Message{Type: "placed"}); err != nil {
+			t.Error(err)
+		}
+	})
+}

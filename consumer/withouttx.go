@@ -1,0 +1,163 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/once"
+	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// HandleWithoutTx is like [Handle], for work outside the database, such as sending mail. While f runs, the consumer holds no
+// connection and no lock for it, so the pool does not limit how many run at a time.
+//
+// f runs at least once. The consumer records the message after f has succeeded, and calls f again if that fails, at no
+// cost in attempts. So pass the [Message]'s ID as an idempotency key. What f writes or enqueues in a transaction of its own
+// may repeat too; see [outbox.Message.FollowUpID].
+//
+// A key's messages run in order, provided that f returns when ctx ends. That also happens if the instance loses its
+// lease, since another may then go on with the key. If one of a type's handlers fails, all run again.
+//
+// HandleWithoutTx panics if Config.Revisions is set, or if the type has a handler with a transaction. The settings for
+// batches and shared transactions in Config.Handlers do not apply.
+func HandleWithoutTx[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Context, value T) error) {
+	c.beforeStart("HandleWithoutTx")
+	if event.Type == "" || f == nil {
+		panic(missingPart)
+	}
+	if c.cfg.Revisions {
+		panic(fmt.Sprintf("consumer: type %q needs a transaction, because Config.Revisions is set: use Handle, or add a second consumer without Revisions", event.Type))
+	}
+	run := func(ctx context.Context, _ any, messages []relay.Message) error {
+		value, err := event.Decode(messages[0].Payload)
+		if err != nil {
+			return decodeError(err)
+		}
+		return f(ctx, value)
+	}
+	c.add(event.Type, &handler{withoutTx: true, topic: event.Topic, run: []handlerFunc{run}})
+}
+
+// applyWithoutTx calls h unless the message was handled before, and then records the message.
+func (c *Consumer) applyWithoutTx(ctx context.Context, h *handler, messages []relay.Message) ([]Outcome, error) {
+	if len(messages) > 1 {
+		return nil, &handling.SplitError{Cause: "a handler without a transaction takes one message at a time"}
+	}
+	m := &messages[0]
+	if m.ID == [16]byte{} {
+		return nil, Permanent(zeroIDError())
+	}
+	id := m.ID.String()
+	handled, err := c.handledBefore(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if handled {
+		c.trail(ctx).Found(ctx, id)
+		c.receipts.drop([]string{id}) //nolint:contextcheck // that outlives the call
+		return []Outcome{Duplicate}, nil
+	}
+	if ctx.Err() != nil { // the time or the lease ran out before the handler began
+		return nil, Unavailable(context.Cause(ctx))
+	}
+	if err := h.callWithoutTx(handling.WithTimeout(ctx), messages); err != nil {
+		return nil, c.markPanic(ctx, m, err)
+	}
+	record := func(ctx context.Context) error { return c.recordAlone(ctx, id) }
+	if err := handling.CallOf(ctx).Record.Write(ctx, record); err != nil {
+		return nil, err
+	}
+	c.receipts.drop([]string{id}) //nolint:contextcheck // that outlives the call
+	return []Outcome{Handled}, nil
+}
+
+// handledBefore reports whether a message is recorded. Its error is marked for the relay.
+func (c *Consumer) handledBefore(ctx context.Context, id string) (bool, error) {
+	recorded, err := c.recorded(ctx, id)
+	if err != nil {
+		return false, c.markOutage(err)
+	}
+	if !recorded || c.flagUse == ignoresFlags {
+		return recorded, nil
+	}
+	// Before a deploy, the type's handler may have had a transaction, and committed it early.
+	flagged, err := c.recorded(ctx, flagPrefix+id)
+	if err != nil {
+		return false, c.markOutage(err)
+	}
+	if flagged {
+		earlier := &transaction{consumer: c, ids: []string{id}, flags: []string{flagPrefix + id}}
+		return false, Permanent(earlier.rejectEarlyCommit(ctx, errUnfinished))
+	}
+	return true, nil
+}
+
+// callWithoutTx calls the type's handlers in order, until one fails. If there are several, the error says which.
+func (h *handler) callWithoutTx(ctx context.Context, messages []relay.Message) error {
+	n := len(h.run)
+	if n == 1 {
+		return h.run[0].call(ctx, nil, messages)
+	}
+	for i, f := range h.run {
+		err := f.call(ctx, nil, cloneMessages(messages))
+		if err == nil && i+1 < n {
+			err = context.Cause(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("handler %d of %d: %w", i+1, n, err)
+		}
+	}
+	return nil
+}
+
+// recordAlone records a message in a transaction of its own, and adds that to the lane's trail. It does
+// not enter the budget, which slow handlers may fill. Its error is marked for the relay.
+func (c *Consumer) recordAlone(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, c.lease)
+	defer cancel()
+	end := c.budget.beginWrite(ctx)
+	defer end()
+	step := c.trail(ctx).Next()
+	job := once.Job{
+		Engine: c.engine, DB: c.outbox.DB(), Tries: once.Tries,
+		Begin: func(ctx context.Context) (dialect.Tx, error) {
+			_, tx, err := c.beginSQL(ctx, c.outbox.DB(), nil)
+			return tx, err
+		},
+		Set: func(ctx context.Context, tx dialect.Tx) (bool, error) {
+			isNew, err := c.insert(ctx, tx, step, []string{id})
+			return err == nil && isNew[0], err
+		},
+		IsSet:  func(ctx context.Context) (bool, error) { return c.recorded(ctx, id) },
+		Effect: step.End,
+		Intact: func() bool { return true }, // no handler gets the transaction
+	}
+	fresh, err := job.Do(ctx)
+	if err != nil {
+		if c.engine.Dialect.Classify(err) == dialect.ReadOnly {
+			pool.Renew(ctx, c.engine, c.outbox.DB())
+		}
+		return c.markOutage(fmt.Errorf("the handler has succeeded, but may run again because its record failed: %w", err))
+	}
+	if fresh {
+		step.Committed(ctx, id)
+	} else {
+		c.trail(ctx).Found(ctx, id)
+	}
+	return nil
+}
+
+// markOutage marks the error of one of the consumer's own statements, so that it costs no attempt.
+func (c *Consumer) markOutage(err error) error {
+	if errors.Is(err, dialect.ErrStale) {
+		return dialect.ErrStale
+	}
+	err = pool.Explain(c.engine, c.outbox.DB(), err)
+	return Unavailable(shell.AddressError(err, shell.Selector(c.outbox.Tables())))
+}
