@@ -59,7 +59,7 @@ func Scenarios() []Scenario {
 		revisionsAtOnce,
 		handledOnceInOrder, effectsCommitTogether, failureHoldsOnlyItsKey, earlyRevisionWaits,
 		receiversKeepOrder, storeCut, undecodableIsDead, backlogIsLimited, batchIsSplit, earlyCommitIsDead,
-		batchDeadlockIsFree, sharedTxIsAtomic, lostMachineFreesItsLocks,
+		batchDeadlockIsFree, sharedTxIsAtomic, lostMachineFreesItsLocks, withoutTxHoldsNothing,
 		restartKeepsPast, positionsMoveOnce, producersOutboxIsRefused, outboxHasIdentity,
 		lostCommitIsRepeated, everyFactIsVerified, guardDecidesSettle,
 		shared(handledOnceInOrder), shared(failureHoldsOnlyItsKey), shared(earlyRevisionWaits),
