@@ -26,6 +26,7 @@ var (
 	OrderPlaced    = outbox.Event[Order]{Topic: "orders", Type: "order.placed"}
 	OrderPaid      = outbox.Event[Order]{Topic: "orders", Type: "order.paid"}
 	OrderOverdue   = outbox.Event[Order]{Topic: "orders", Type: "order.overdue"}
+	ReminderDue    = outbox.Event[Order]{Topic: "orders", Type: "reminder.due"}
 	UsageMeasured  = outbox.Event[Usage]{Topic: "orders", Type: "usage.measured"}
 	InvoiceCreated = outbox.Event[Order]{Topic: "invoices", Type: "invoice.created"}
 	InvoiceSettled = outbox.Event[Order]{Topic: "invoices", Type: "invoice.settled"}
@@ -73,7 +74,7 @@ func handlePayments(billing *consumer.Consumer, box *outbox.Outbox) {
 }
 
 func handleReminders(billing *consumer.Consumer) {
-	consumer.Handle(billing, OrderOverdue, func(ctx context.Context, _ *sql.Tx, o Order) error {
+	consumer.HandleWithoutTx(billing, ReminderDue, func(ctx context.Context, o Order) error {
 		request, err := http.NewRequestWithContext(ctx, http.MethodPost, fmt.Sprint("https://mailer.example/reminders/", o.ID), nil)
 		if err != nil {
 			return err
@@ -95,7 +96,7 @@ func handleReminders(billing *consumer.Consumer) {
 		}
 		return err
 	})
-	billing.Configure(OrderOverdue.Type, consumer.Settings{Timeout: 30 * time.Second, MaxAttempts: 5, Concurrency: 4})
+	billing.Configure(ReminderDue.Type, consumer.Settings{Timeout: 30 * time.Second, MaxAttempts: 5, Concurrency: 4})
 }
 
 func handleUsage(billing *consumer.Consumer) {
