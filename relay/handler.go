@@ -89,7 +89,7 @@ func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handl
 
 // handleWithoutTx calls a handler with one message. The call ends with the lease, since no transaction makes the lane's next owner wait.
 func (r *Relay) handleWithoutTx(leased context.Context, timeout time.Duration, call handling.Call, messages []Message) []error {
-	record, cancel := handling.NewRecord() //nolint:contextcheck // a record may still succeed just after leased has ended
+	record, cancel := handling.NewRecord() // a record may still succeed just after leased has ended
 	defer cancel()
 	call.Record = record
 	errs := r.publish(handling.WithCall(leased, call), timeout, handlerTimeoutError{}, messages)
