@@ -106,6 +106,7 @@ func TestWithoutTxLetsTheServiceWrite(t *testing.T) {
 }
 
 func TestWithoutTxFailures(t *testing.T) {
+	long.NightlyUnderRace(t, "runs a relay for each retry")
 	refused := errors.New("refused")
 	fails := func(err error) func(context.Context, int) error {
 		return func(context.Context, int) error { return err }
@@ -119,7 +120,7 @@ func TestWithoutTxFailures(t *testing.T) {
 		"unavailable": {fails(consumer.Unavailable(refused)), "", "1/1 1/1 1/1 1/1 2/1"},
 		"later":       {fails(consumer.RetryLater(refused, time.Hour)), "", "1/1 1/1 1/1 1/1 2/1"},
 		"panic":       {func(context.Context, int) error { panic("oops") }, "panicked: oops", "1/1 1/2"},
-		"timeout":     {untilEnd, "longer than its timeout, 1s", "1/1 1/2 1/3"},
+		"timeout":     {untilEnd, "longer than its timeout, 50ms", "1/1 1/2 1/3"},
 	} {
 		inBubble(t, name, func(t *testing.T) {
 			f := newFixture(t, consumer.Config{})
@@ -129,7 +130,7 @@ func TestWithoutTxFailures(t *testing.T) {
 				}
 				return c.fault(ctx, call)
 			})
-			f.Configure(exported.Type, consumer.Settings{MaxAttempts: 3, Timeout: time.Second})
+			f.Configure(exported.Type, consumer.Settings{MaxAttempts: 3, Timeout: 50 * time.Millisecond})
 			f.deliver(c.dead, exports(1, 2)...)
 			log.want(c.calls)
 		})
@@ -291,7 +292,7 @@ func TestWithoutTxAfterARestore(t *testing.T) {
 
 func TestWithoutTxSeveralHandlers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		f := newFixture(t, consumer.Config{Handlers: consumer.Settings{Timeout: time.Second}})
+		f := newFixture(t, consumer.Config{Handlers: consumer.Settings{Timeout: 50 * time.Millisecond}})
 		first := f.jobs(func(ctx context.Context, call int) error {
 			consumer.Message(ctx).Payload[0] = '9'
 			if call == 1 {
