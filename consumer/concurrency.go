@@ -22,11 +22,8 @@ func (c *Consumer) relayConfig(ctx context.Context) relay.Config {
 		c.notes.log.InfoContext(ctx, "the pool limits how many handlers of all its consumers run at a time: enlarge it for more", "handlers", calls, "connections", u.Size)
 	}
 	if len(withoutTx) > 0 {
+		c.identity.TxCalls.Store(int64(calls))
 		calls = max(calls, c.wantedCalls(withoutTx))
-		calls = cmp.Or(c.cfg.Concurrency, max(calls, 2*len(withTx))) // each type may have a call that waits for the budget
-	}
-	if calls > fit && len(withTx) > 0 {
-		c.fitted.Do(func() { c.fitToPool(withTx, fit) }) // the relay of an earlier Run may be reading the rules
 	}
 	if fit == math.MaxInt { // even records may all come at once
 		c.notes.log.InfoContext(ctx, "the pool has no known limit, so handlers may take all its connections: call SetMaxOpenConns, or give the dialect the pool behind the sql.DB", "handlers", calls)
@@ -57,17 +54,6 @@ func (c *Consumer) wantedCalls(handlers []*handler) int {
 		wanted = max(wanted, h.settings.or(c.cfg.Handlers).Concurrency)
 	}
 	return cmp.Or(c.cfg.Concurrency, wanted)
-}
-
-// fitToPool gives each type that enters the budget only the calls that fit there. Further calls would
-// only wait, and handlers without a transaction can use them.
-func (c *Consumer) fitToPool(withTx []*handler, fit int) {
-	if len(withTx) > 1 {
-		fit = max(1, fit-1) // a slow type leaves a place to the others
-	}
-	for _, h := range append(withTx, &c.skipped, &c.others) {
-		h.rules.Calls = min(cmp.Or(h.rules.Calls, fit), fit)
-	}
 }
 
 // workersFor returns the most workers that share the calls evenly with at least four each, or else 1.

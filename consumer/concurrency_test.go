@@ -19,12 +19,12 @@ func TestCallsWithoutTx(t *testing.T) {
 		calls, txCalls                  int
 		logs                            bool
 	}{
-		{pool: 1, calls: 16},
-		{pool: 5, concurrency: 8, own: 50, calls: 8},
+		{pool: 1, calls: 16, txCalls: 1},
+		{pool: 5, concurrency: 8, own: 50, calls: 8, txCalls: 3},
 		{pool: 5, txTypes: 1, calls: 16, txCalls: 3, logs: true},
-		{pool: 5, txTypes: 2, calls: 16, txCalls: 2, logs: true},
-		{pool: 1, txTypes: 20, calls: 40, txCalls: 1, logs: true},
-		{pool: 20, txTypes: 1, calls: 16},
+		{pool: 5, txTypes: 2, calls: 16, txCalls: 3, logs: true},
+		{pool: 1, txTypes: 20, calls: 16, txCalls: 1, logs: true},
+		{pool: 20, txTypes: 1, calls: 16, txCalls: 16},
 		{pool: 20, own: 100, txTypes: 1, calls: 100, txCalls: 16},
 	} {
 		var text strings.Builder
@@ -41,7 +41,7 @@ func TestCallsWithoutTx(t *testing.T) {
 		r := consumer.relayConfig(t.Context())
 		got := c
 		got.calls = r.Workers * r.PublishConcurrency
-		got.txCalls = consumer.Classify("", "tx0").Rules.Calls
+		got.txCalls = int(consumer.identity.TxCalls.Load())
 		got.logs = strings.Contains(text.String(), "the pool limits")
 		if got != c {
 			t.Errorf("got %+v, want %+v", got, c)

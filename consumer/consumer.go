@@ -70,7 +70,6 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -96,8 +95,7 @@ type Config struct {
 	// Handlers holds the settings of all handlers. [Consumer.Configure] overrides them for one type.
 	Handlers Settings
 	// Concurrency is the most handlers that run at a time, of all types together. The pool may allow fewer.
-	// Default: 16, or a handler's own Concurrency if that is higher. With [HandleWithoutTx], the default is
-	// also at least two for each type with a transaction, since a handler that waits for the pool counts too.
+	// Default: 16, or a handler's own Concurrency if that is higher.
 	Concurrency int
 	// UnknownWait is how long a message is retried if no handler has its type, so that a deploy can add one. That costs
 	// no attempts, and holds the message's key. Default: 1h, or [NoWait] with SkipUnknown.
@@ -156,7 +154,6 @@ type Consumer struct {
 	started    atomic.Bool
 	wrongSetup atomic.Pointer[sqltx.SetupError]
 	budget     *budget
-	fitted     sync.Once // for fitToPool
 	rivals     rivals
 	outboxID   atomic.Pointer[string] // the identity of the outbox, once it is known
 	receipts   receipts

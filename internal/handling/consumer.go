@@ -3,6 +3,7 @@ package handling
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -13,6 +14,9 @@ type Consumer struct {
 	Timeout time.Duration
 	// Receives reports whether it has a source. The instance that stores a message then wakes its own relay.
 	Receives bool
+	// TxCalls, unless 0, is the most calls of handlers with a transaction. Further ones would only
+	// wait for the pool, and handlers without a transaction can use them.
+	TxCalls atomic.Int64
 	// Flush does at once the cleanup that the consumer would later do in the background.
 	Flush func(context.Context)
 }

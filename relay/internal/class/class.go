@@ -35,12 +35,33 @@ func (c *Class) Ignored() bool { return c.IsHandler() && c.Rules.Ignored }
 // SharesTx reports whether the class's batches are shared transactions.
 func (c *Class) SharesTx() bool { return c.IsHandler() && c.Rules.Shares }
 
+// txCalls returns the limit that the class shares with the other handlers that have a transaction, or 0.
+func (c *Class) txCalls() int {
+	if !c.hasTx() || c.Rules.Consumer == nil {
+		return 0
+	}
+	return int(c.Rules.Consumer.TxCalls.Load())
+}
+
+func (c *Class) hasTx() bool { return c.IsHandler() && !c.Rules.WithoutTx }
+
+// txFull reports whether that limit is reached.
+func (c *Class) txFull() bool { return c.txCalls() > 0 && c.set.inTx >= c.txCalls() }
+
+// room returns the number of free calls that the class competes for.
+func (c *Class) room() int {
+	if most := c.txCalls(); most > 0 {
+		return min(c.set.Free(), most-c.set.inTx)
+	}
+	return c.set.Free()
+}
+
 // Free returns how many more calls the class could have.
 func (c *Class) Free() int {
 	if c.IsHandler() && c.Rules.Calls > 0 {
-		return min(c.set.Free(), c.Rules.Calls-c.calls())
+		return min(c.room(), c.Rules.Calls-c.calls())
 	}
-	return c.set.Free()
+	return c.room()
 }
 
 // Capped reports whether the class has all the calls that its rules allow.

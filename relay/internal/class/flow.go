@@ -50,7 +50,7 @@ func (f *Flow) NextCall() (at time.Time, ok bool) {
 	if f.calls >= f.limit {
 		at = f.began.Add(overLimitEvery)
 	}
-	return at, !f.Class.Capped() && (!f.hung || s.hanging < MostHanging(s.cfg.Calls))
+	return at, !f.Class.Capped() && !f.Class.txFull() && (!f.hung || s.hanging < MostHanging(s.cfg.Calls))
 }
 
 // MostHanging returns how many of n calls may be likely to hang.
@@ -66,7 +66,7 @@ func (f *Flow) Yields() bool {
 }
 
 // Greedy reports whether the flow's class has seven eighths of the calls that it could get.
-func (f *Flow) Greedy() bool { return f.Class.calls() >= 7*(f.Class.set.Free()-1) }
+func (f *Flow) Greedy() bool { return f.Class.calls() >= 7*(f.Class.room()-1) }
 
 // First reports whether the flow gets the next call out of turn: it has none, and has had no more
 // time than the others. The time of one quick call does not count.
@@ -122,6 +122,9 @@ func (c Call) count(n int) {
 	s := c.Flow.Class.set
 	c.Flow.calls += n
 	s.calls += n
+	if c.Flow.Class.hasTx() {
+		s.inTx += n
+	}
 	if c.Hanging {
 		s.hanging += n
 	}

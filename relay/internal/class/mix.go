@@ -105,6 +105,6 @@ func (c *Class) measure(took time.Duration, n int) {
 }
 
 func (c *Class) mostCalls() float64 {
-	all := c.set.cfg.Calls
+	all := cmp.Or(c.txCalls(), c.set.cfg.Calls)
 	return float64(min(all, cmp.Or(c.Rules.Calls, all)))
 }

@@ -52,6 +52,7 @@ type Set struct {
 	recoveries                int
 	delayedUntil, silentUntil time.Time
 	calls, hanging            int           // the calls under way: all, and those that are likely to hang
+	inTx                      int           // those of handlers with a transaction
 	clock                     time.Duration // Flow.spent of the last flow that got a call
 }
 
