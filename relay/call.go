@@ -59,6 +59,7 @@ func (d *driver) startCall(h *hold, q *window.Queue, items []*window.Item) *call
 		}
 		return func() {
 			r.notes.add(d.now, note)
+			permit.end()
 			d.finishCall(h, c, errs)
 		}
 	})

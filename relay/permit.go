@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay/internal/gate"
 	"github.com/outbox-suite/outbox/relay/internal/window"
@@ -18,15 +19,19 @@ import (
 type permit struct {
 	relay    *Relay
 	gate     *gate.Gate
-	changes  int64     // controls.changes when the call began
-	earliest time.Time // the call's first deadline, or zero
+	rules    []control.Rule // those in force when the call began
+	changes  int64          // controls.changes when the call began
+	earliest time.Time      // the call's first deadline, or zero
 
-	mu     sync.Mutex
-	unused int // a wrapper may send a message several times, but each message counts once
+	mu          sync.Mutex
+	unused      int            // a wrapper may send a message several times, but each message counts once
+	items       []*window.Item // nil after the call, which the publisher may outlast
+	located     bool           // Locate has set destination
+	destination string
 }
 
 func (r *Relay) newPermit(g *gate.Gate, items []*window.Item) *permit {
-	p := &permit{relay: r, gate: g, changes: r.controls.changes.Load(), unused: len(items)}
+	p := &permit{relay: r, gate: g, items: items, rules: r.gates.Rules(), changes: r.controls.changes.Load(), unused: len(items)}
 	for _, it := range items {
 		end := deadline(it)
 		if p.earliest.IsZero() || !end.IsZero() && end.Before(p.earliest) {
@@ -66,6 +71,46 @@ func (p *permit) current(deadline time.Time) bool {
 	// The relay would send the message again at once if only a wrapper had set that deadline.
 	expired := clock.passed(p.earliest) && clock.passed(deadline)
 	return p.relay.controls.changes.Load() == p.changes && !expired
+}
+
+// Locate serves [passthrough.Locate].
+func (p *permit) Locate() bool {
+	destinations, ok := As[Destinations](p.relay.publisher)
+	if !ok {
+		return true
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.items == nil {
+		return false
+	}
+	to := destinations.Destination(p.items[0].Row.Topic)
+	p.located = true
+	p.destination = to
+	for _, it := range p.items {
+		for i := range p.rules {
+			if r := &p.rules[i]; r.Covers(it.Row.Topic, it.Row.Type, to) != p.gate.Has(r) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// end ends the call. Its messages get the breaker and the rules of the destination that Locate has found. Only the driver calls it.
+func (p *permit) end() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	items := p.items
+	p.items = nil
+	if !p.located {
+		return
+	}
+	for _, it := range items {
+		it.Flow.Class.MoveTo(p.destination)
+		p.relay.gates.Forget(it.Row.Topic, it.Row.Type)
+		it.Gate = p.relay.gates.Of(it.Row.Topic, it.Row.Type)
+	}
 }
 
 func recalled(err error) bool { return errors.Is(err, passthrough.ErrRecalled) }

@@ -33,6 +33,13 @@ func PermitOf(ctx context.Context) Permit {
 	return unlimited{}
 }
 
+// Locate makes the relay ask again for the destination of the call's topic. It reports whether the call began under that
+// destination's controls. If not, return [ErrRecalled]. It is for a publisher that learns destinations during its calls, and keeps no order.
+func Locate(ctx context.Context) bool {
+	p, ok := PermitOf(ctx).(interface{ Locate() bool })
+	return !ok || p.Locate()
+}
+
 type unlimited struct{}
 
 func (unlimited) Valid(time.Time) bool { return true }

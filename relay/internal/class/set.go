@@ -79,17 +79,23 @@ func (s *Set) Of(now time.Time, topic string, traits Traits) *Class {
 	}
 	c := s.classes[k]
 	if c == nil {
-		to := s.cfg.Destination(topic)
-		if s.destinations[to] == nil {
-			s.destinations[to] = &destination{name: to}
-		}
-		c = &Class{Traits: traits, set: s, topic: topic, destination: s.destinations[to]}
+		c = &Class{Traits: traits, set: s, topic: topic}
+		c.MoveTo(s.cfg.Destination(topic))
 		c.fresh = Flow{Class: c, limit: s.cfg.Calls}
 		c.retries = Flow{Class: c, limit: s.cfg.Calls}
 		s.classes[k] = c
 	}
 	c.used = now
 	return c
+}
+
+// MoveTo sets the class's destination.
+func (c *Class) MoveTo(name string) {
+	all := c.set.destinations
+	if all[name] == nil {
+		all[name] = &destination{name: name}
+	}
+	c.destination = all[name]
 }
 
 // Free returns the number of calls that are not in use.

@@ -15,13 +15,19 @@ import (
 
 // Gate combines the rules that cover a message. It is nil if there are none.
 type Gate struct {
-	pause  *control.Rule
-	paces  []*Pace // the slowest first
-	maxAge time.Duration
+	pause   *control.Rule
+	paces   []*Pace // the slowest first
+	maxAge  time.Duration
+	shelves []rune // those of its rules
 }
 
 // Paused reports whether a rule pauses the gate's messages.
 func (g *Gate) Paused() bool { return g != nil && g.pause != nil }
+
+// Has reports whether the gate applies a rule.
+func (g *Gate) Has(r *control.Rule) bool {
+	return g != nil && slices.Contains(g.shelves, rune(r.Shelf)) //nolint:gosec // below MaxShelves
+}
 
 // MaxAge returns the age at which the gate's messages expire, or 0.
 func (g *Gate) MaxAge() time.Duration {
@@ -161,16 +167,23 @@ func (s *Set) Of(topic, messageType string) *Gate {
 	return g
 }
 
+// Forget makes Of ask again for a message's destination.
+func (s *Set) Forget(topic, messageType string) {
+	delete(s.gates, dialect.TopicType{Topic: topic, Type: messageType})
+}
+
+// Rules returns the rules in force. They never change, so any goroutine may read them.
+func (s *Set) Rules() []control.Rule { return s.rules }
+
 func (s *Set) combine(what dialect.TopicType) *Gate {
 	g := new(Gate)
 	to := s.destination(what.Topic)
-	var shelves []rune
 	for i := range s.rules {
 		r := &s.rules[i]
 		if !r.Covers(what.Topic, what.Type, to) {
 			continue
 		}
-		shelves = append(shelves, rune(r.Shelf)) //nolint:gosec // below MaxShelves
+		g.shelves = append(g.shelves, rune(r.Shelf)) //nolint:gosec // below MaxShelves
 		if g.pause == nil && s.isPause(r.Shelf) {
 			g.pause = r
 		}
@@ -181,11 +194,11 @@ func (s *Set) combine(what dialect.TopicType) *Gate {
 			g.maxAge = min(r.MaxAge, cmp.Or(g.maxAge, r.MaxAge))
 		}
 	}
-	if len(shelves) > 0 && s.shared[string(shelves)] == nil {
+	if len(g.shelves) > 0 && s.shared[string(g.shelves)] == nil {
 		slices.SortStableFunc(g.paces, func(a, b *Pace) int { return cmp.Compare(a.rate, b.rate) })
-		s.shared[string(shelves)] = g
+		s.shared[string(g.shelves)] = g
 	}
-	return s.shared[string(shelves)]
+	return s.shared[string(g.shelves)]
 }
 
 // Closed reports whether a shelf's messages are paused.
