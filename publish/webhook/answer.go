@@ -1,7 +1,6 @@
 package webhook
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -17,7 +16,7 @@ func verdict(answer *http.Response) error {
 	if status >= 200 && status < 300 {
 		return nil
 	}
-	err := errors.New(strings.TrimSpace(fmt.Sprintf("endpoint answered %d %s", status, http.StatusText(status))))
+	var err error = statusError(status)
 	if remedy, ok := refusals[status]; ok {
 		return relay.Permanent(fmt.Errorf("%w: %s and requeue the message, or discard it", err, remedy))
 	}
@@ -45,34 +44,19 @@ func verdict(answer *http.Response) error {
 // ambiguousError is an answer that may concern the whole endpoint or only some messages.
 type ambiguousError struct{ error }
 
-const (
-	// ambiguousFor is how long ambiguous answers hold back the endpoint. After that, each one costs its
-	// message an attempt instead, so that a few refused messages cannot hold up all others.
-	ambiguousFor = 30 * time.Second
-	// episodeGap is how long a host must give no ambiguous answer for its episode to end.
-	episodeGap = 10 * time.Minute
-)
+// statusError is an answer other than 2xx.
+type statusError int
 
-// episode is a series of ambiguous answers from one host.
-type episode struct{ first, last time.Time }
+func (e statusError) Error() string {
+	return strings.TrimSpace(fmt.Sprintf("endpoint answered %d %s", int(e), http.StatusText(int(e))))
+}
 
-func (e *episode) over() bool { return time.Since(e.last) > episodeGap }
+func (e statusError) Is(target error) bool { return e == http.StatusGone && target == ErrGone }
 
-// judge turns an ambiguous answer into an ordinary failure once the episode has lasted
-// ambiguousFor.
-func (e *episode) judge(err error) error {
-	answer, ok := errors.AsType[ambiguousError](err)
-	if !ok {
-		return err
-	}
-	if e.over() {
-		e.first = time.Now()
-	}
-	e.last = time.Now()
-	if e.last.Sub(e.first) < ambiguousFor {
-		return err
-	}
-	return answer
+// delayed returns the error for a message that must wait for the rest of an earlier answer's Retry-After.
+func delayed(rest time.Duration) error {
+	err := fmt.Errorf("not sent, because the endpoint's Retry-After lasts another %v", rest.Round(time.Millisecond))
+	return relay.Backpressure(relay.RetryAfter(err, rest))
 }
 
 // refusals maps each status that fails a message permanently to its remedy.

@@ -48,10 +48,9 @@ func (s *gates) of(host string) *gate {
 type gate struct {
 	used time.Time // guarded by gates.mu
 
-	mu      sync.Mutex
-	queue   queue
-	resume  time.Time
-	episode episode
+	mu     sync.Mutex
+	queue  queue
+	resume time.Time
 }
 
 func (g *gate) with(f func()) {
@@ -63,7 +62,7 @@ func (g *gate) with(f func()) {
 func (g *gate) idle() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.queue.empty() && time.Now().After(g.resume) && g.episode.over()
+	return g.queue.empty() && time.Now().After(g.resume)
 }
 
 // pass calls request when a slot is free, and reports whether it had to wait.
@@ -86,8 +85,7 @@ func (g *gate) pass(ctx context.Context, topic string, request func() error) (wa
 	delay := time.Until(g.resume)
 	g.mu.Unlock()
 	if delay > 0 {
-		err := fmt.Errorf("not sent, because the endpoint's Retry-After lasts another %v", delay.Round(time.Millisecond))
-		return waited, relay.Backpressure(relay.RetryAfter(err, delay))
+		return waited, delayed(delay)
 	}
 	if deadline, ok := ctx.Deadline(); ok && waited && time.Until(deadline) < latency*5/4 {
 		return true, relay.Backpressure(errBusy) // the request would probably time out
@@ -108,16 +106,18 @@ func (g *gate) pass(ctx context.Context, topic string, request func() error) (wa
 	if took < slowAfter && ctx.Err() == nil {
 		t.flow.streak = 0
 	}
+	if isLocal(err) {
+		return waited, err
+	}
 	if resume := time.Now().Add(relay.AskedDelay(err)); relay.IsUnavailable(err) && resume.After(g.resume) {
 		g.resume = resume
 	}
 	// Refused messages, canceled calls and requests from before a resize say nothing
 	// about the current load.
-	refused := relay.IsPermanent(err) || errors.Is(err, errGone)
-	if !refused && !canceled && size == w.size {
+	if !relay.IsPermanent(err) && !canceled && size == w.size {
 		w.record(took, err != nil)
 	}
-	return waited, g.episode.judge(err)
+	return waited, err
 }
 
 // waitForSlot waits for a slot for at most half of the time left in ctx. A request that starts later

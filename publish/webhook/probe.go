@@ -14,7 +14,7 @@ import (
 
 // Probe implements [relay.Prober]. It connects to the endpoint and checks its certificate. It sends
 // no request, because a receiver may act on any. With a proxy it only connects to the proxy. With
-// Config.Transport or [NewHosts] it contacts nothing. The summary says what was checked.
+// Config.Transport or [Hosts] it contacts nothing. The summary says what was checked.
 func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	switch {
 	case p.url == nil:

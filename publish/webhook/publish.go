@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -28,11 +27,11 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 	c := call{p: p, away: make(map[string]error)}
 	for i := range messages {
 		m := &messages[i]
-		u, err := p.endpoint(m.Topic)
+		to, err := p.find(ctx, m.Topic)
 		if err != nil {
-			errs[i] = relay.Permanent(fmt.Errorf("webhook publisher: topic %q: %w", m.Topic, err))
-		} else if err := c.publish(ctx, u, m); err != nil {
-			errs[i] = fmt.Errorf("webhook publisher: topic %q: host %s: %w", m.Topic, u.Host, err)
+			errs[i] = fmt.Errorf("webhook publisher: topic %q: %w", m.Topic, err)
+		} else if err := c.publish(ctx, to, m); err != nil {
+			errs[i] = fmt.Errorf("webhook publisher: topic %q: host %s: %w", m.Topic, to.url.Host, err)
 		}
 	}
 	return errs
@@ -46,24 +45,24 @@ type call struct {
 }
 
 // publish posts a message when its host has a free slot.
-func (c *call) publish(ctx context.Context, u *url.URL, m *relay.Message) error {
-	host := strings.ToLower(u.Host)
+func (c *call) publish(ctx context.Context, to target, m *relay.Message) error {
+	host := strings.ToLower(to.url.Host)
 	if err := c.away[host]; err != nil {
 		return err
 	}
-	if err := c.p.gone.check(u); err != nil {
+	if err := c.p.urls.check(to.url); err != nil {
 		return err // fail before taking a slot from the host's other endpoints
 	}
 	err := context.Cause(ctx)
 	if err == nil {
 		var waited bool
-		waited, err = c.p.gates.of(host).pass(ctx, m.Topic, func() error { return c.p.post(ctx, u, m) })
+		waited, err = c.p.gates.of(host).pass(ctx, m.Topic, func() error { return c.p.post(ctx, to, m) })
 		c.waited = c.waited || waited
 	}
 	if c.waited && ctx.Err() != nil && !relay.IsPermanent(err) {
 		err = relay.Backpressure(err) // waiting for a slot shortened the request's timeout
 	}
-	if relay.IsUnavailable(err) && !errors.Is(err, errGone) {
+	if relay.IsUnavailable(err) && !isLocal(err) {
 		c.away[host] = err
 	}
 	return err
@@ -71,12 +70,12 @@ func (c *call) publish(ctx context.Context, u *url.URL, m *relay.Message) error 
 
 // post sends one message. Its errors omit the URL, whose path and query may be secret, and the
 // response body, which may echo the message.
-func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) error {
+func (p *Publisher) post(ctx context.Context, to target, m *relay.Message) error {
 	if p.closed.Load() {
 		return relay.Unavailable(waves.ErrClosed)
 	}
-	if err := p.gone.check(u); err != nil {
-		return err // the URL answered 410 while this message waited for a slot
+	if err := p.urls.check(to.url); err != nil {
+		return err // the URL was paused while this message waited for a slot
 	}
 	permit := passthrough.PermitOf(ctx)
 	if !permit.Valid(m.Deadline) {
@@ -85,6 +84,9 @@ func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) erro
 	authorization, keys, err := p.credentials(ctx)
 	if err != nil {
 		return relay.Unavailable(err)
+	}
+	if len(to.keys) > 0 {
+		keys = to.keys
 	}
 	header, body, err := p.encode(m, authorization, keys)
 	if err != nil {
@@ -104,7 +106,7 @@ func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) erro
 			}
 		},
 	}
-	request, err := http.NewRequestWithContext(httptrace.WithClientTrace(answering, trace), http.MethodPost, u.String(), bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(httptrace.WithClientTrace(answering, trace), http.MethodPost, to.url.String(), bytes.NewReader(body))
 	if err != nil {
 		return relay.Permanent(redact.URL(err))
 	}
@@ -123,10 +125,7 @@ func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) erro
 		return err // the outcome is unknown
 	}
 	drain(answer, cancel)
-	if answer.StatusCode == http.StatusGone && p.gone.pause > 0 {
-		return p.gone.stop(u)
-	}
-	return verdict(answer)
+	return p.urls.record(to.url, answer)
 }
 
 // abort keeps a request from being written to its connection. HTTP/2 checks the context first, and

@@ -32,6 +32,9 @@
 //   - other 5xx, or no answer on a connection: a failed attempt, because the message may
 //     be the cause. By default a relay retries for about three days.
 //
+// With [Hosts], a 3xx or 4xx answer concerns only its URL, so the host's other URLs go on. It is
+// [relay.Backpressure] instead of an outage, and a 429 never costs an attempt.
+//
 // # Allowed addresses
 //
 // To prevent server-side request forgery, the publisher connects only to public addresses and
@@ -60,7 +63,9 @@ package webhook
 // Where to change what:
 //
 //	publish.go  sending
+//	lookup.go   finding a topic's endpoint
 //	answer.go   what an HTTP status means
+//	urls.go     what an answer does to later messages
 //	source.go   receiving
 
 import (
@@ -137,19 +142,20 @@ type Config struct {
 // Publisher posts to one endpoint. It is safe for concurrent use and does not
 // keep order by itself.
 type Publisher struct {
-	mode     Mode
-	source   string
-	header   http.Header
-	keys     []key
-	renew    func(context.Context) (Credentials, error)
-	plain    []string
-	gates    gates
-	gone     gone
-	client   *http.Client
-	endpoint func(topic string) (*url.URL, error)
-	url      *url.URL   // nil if it depends on the topic
-	own      *transport // nil with Config.Transport
-	closed   atomic.Bool
+	mode      Mode
+	source    string
+	header    http.Header
+	keys      []key
+	renew     func(context.Context) (Credentials, error)
+	plain     []string
+	gates     gates
+	urls      urls
+	client    *http.Client
+	endpoint  func(topic string) (*url.URL, error)
+	url       *url.URL   // nil if it depends on the topic
+	directory *directory // nil without NewLookup
+	own       *transport // nil with Config.Transport
+	closed    atomic.Bool
 }
 
 // Hosts is a [Publisher] to several endpoints. Each host is a destination with its own circuit
@@ -180,13 +186,14 @@ func New(endpoint string, cfg Config) (*Publisher, error) {
 		}
 	}
 	p.url = u
+	p.urls.single = true
 	p.endpoint = func(string) (*url.URL, error) { return u, nil }
 	return p, nil
 }
 
 // NewHosts returns a publisher that posts each message to endpoint(topic), a URL as for [New].
 // An empty or invalid URL fails the message permanently. The function is called concurrently,
-// at each attempt.
+// at each attempt. The relay's loop calls it too, so use [NewLookup] if it can wait or fail.
 func NewHosts(endpoint func(topic string) string, cfg Config) (Hosts, error) {
 	p, err := newPublisher(cfg)
 	if err != nil {
@@ -202,7 +209,8 @@ func NewHosts(endpoint func(topic string) string, cfg Config) (Hosts, error) {
 	return Hosts{p}, nil
 }
 
-// Destination returns the host of the topic's endpoint, or "" if there is none.
+// Destination returns the host of the topic's endpoint, or "" if there is none. With [NewLookup], it is the
+// host that a recent attempt has found.
 func (h Hosts) Destination(topic string) string {
 	u, err := h.endpoint(topic)
 	if err != nil {
@@ -256,7 +264,7 @@ func newPublisher(cfg Config) (*Publisher, error) {
 		mode: cfg.Mode, source: source, header: make(http.Header), keys: keys,
 		renew: cfg.Credentials, plain: slices.Clone(cfg.PlainHeaders),
 		gates: gates{least: cmp.Or(cfg.MinConcurrency, defaultConcurrency), hosts: make(map[string]*gate)},
-		gone:  gone{pause: cfg.GonePause, until: make(map[string]time.Time)},
+		urls:  urls{gonePause: cfg.GonePause},
 	}
 	for name, values := range cfg.Header {
 		for _, value := range values {

@@ -1,0 +1,103 @@
+package webhook
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/outbox-suite/outbox/relay"
+)
+
+const (
+	// ambiguousFor is how long ambiguous answers hold back the endpoint. After that, each one costs its
+	// message an attempt instead, so that a few refused messages cannot hold up all others.
+	ambiguousFor = 30 * time.Second
+	// episodeGap is how long a URL must give no ambiguous answer for its episode to end.
+	episodeGap = 10 * time.Minute
+)
+
+// urls remembers the answers that concern one URL, and not its whole host.
+type urls struct {
+	gonePause time.Duration
+	single    bool // the publisher has one URL, which so speaks for its host
+
+	gone     memo[struct{}]  // paused by a 410
+	limited  memo[struct{}]  // paused by a 429
+	episodes memo[time.Time] // when a series of ambiguous answers began
+}
+
+// localError is a failure that says nothing about the host's other URLs.
+type localError struct{ error }
+
+func (e localError) Unwrap() error { return e.error }
+
+func isLocal(err error) bool { return errors.As(err, new(localError)) }
+
+// check returns an error if u is paused.
+func (s *urls) check(u *url.URL) error {
+	key := u.String()
+	if pause, ok := s.gone.get(key); ok {
+		return goneUntil(pause.until)
+	}
+	if pause, ok := s.limited.get(key); ok {
+		return localError{delayed(time.Until(pause.until))}
+	}
+	return nil
+}
+
+// record notes an answer of u, and returns the message's result.
+func (s *urls) record(u *url.URL, answer *http.Response) error {
+	err := verdict(answer)
+	switch status := answer.StatusCode; {
+	case status < 300, status >= 500:
+		return err
+	case status == http.StatusGone && s.gonePause > 0:
+		s.gone.keep(u.String(), struct{}{}, s.gonePause)
+		return goneUntil(time.Now().Add(s.gonePause))
+	case s.single:
+		return s.judge(u, err)
+	case status == http.StatusTooManyRequests:
+		s.limited.keep(u.String(), struct{}{}, relay.AskedDelay(err))
+	default:
+		err = s.judge(u, err)
+	}
+	if relay.IsUnavailable(err) {
+		err = relay.Backpressure(err) // the relay then delays only this topic
+	}
+	return localError{err}
+}
+
+// judge turns an ambiguous answer into an ordinary failure once the URL's episode has lasted ambiguousFor.
+func (s *urls) judge(u *url.URL, err error) error {
+	answer, ok := errors.AsType[ambiguousError](err)
+	if !ok {
+		return err
+	}
+	began := time.Now()
+	if episode, ok := s.episodes.get(u.String()); ok {
+		began = episode.value
+	}
+	s.episodes.keep(u.String(), began, episodeGap)
+	if time.Since(began) < ambiguousFor {
+		return err
+	}
+	return answer
+}
+
+// goneUntil returns the error for the messages of a URL that a 410 has paused. It does not use RetryAfter. The relay would
+// store that delay with the messages, and they would keep waiting after a restart or a change of the URL.
+func goneUntil(end time.Time) error {
+	err := fmt.Errorf("%w, so its messages wait until %s: give another url, or restart the relay once the endpoint is back",
+		statusError(http.StatusGone), end.UTC().Format(time.RFC3339))
+	return localError{relay.Backpressure(err)}
+}
+
+// Resume ends the pause of the topic's URL that a 410 response started; see Config.GonePause. The
+// relay's next try reaches the endpoint again.
+func (p *Publisher) Resume(topic string) {
+	if u, err := p.endpoint(topic); err == nil {
+		p.urls.gone.forget(u.String())
+	}
+}
