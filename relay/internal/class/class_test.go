@@ -234,3 +234,14 @@ func TestReports(t *testing.T) {
 	r.want("the report when a paused class is forgotten", r.changes[3:], []string{"/a/ 0s"})
 	r.want("forgotten and kept", []bool{slices.Contains([]*Class{a, b}, r.topic("a")), r.topic("busy") == busy}, []bool{false, true})
 }
+
+func TestUnusedDestinationIsForgotten(t *testing.T) {
+	r := newRig(t)
+	c := r.topic("a")
+	c.MoveTo("departed")
+	r.outage(&c.fresh, Outage{})
+	r.pass(time.Hour)
+	r.topic("b")
+	r.want("the reports", r.changes, []string{"departed// 1s", "departed// 0s"})
+	r.want("the destinations", len(r.destinations), 1)
+}

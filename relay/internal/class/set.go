@@ -141,5 +141,13 @@ func (s *Set) prune(now time.Time) {
 		c.reportClosed()
 		return true
 	})
-	maps.DeleteFunc(s.destinations, func(_ string, d *destination) bool { return !used[d] && !d.reported })
+	maps.DeleteFunc(s.destinations, func(_ string, d *destination) bool {
+		if used[d] || d.name == "" { // a relay's only broker stays down until it answers
+			return false
+		}
+		if d.reported {
+			s.cfg.Report(Change{Destination: d.name})
+		}
+		return true
+	})
 }
