@@ -70,7 +70,7 @@ func Example() {
 	// order.placed 42: {"total":7}
 }
 
-// Customers register their own endpoints. An outage of one host does not pause the others.
+// Each topic has a fixed endpoint. An outage of one host does not pause the others.
 func ExampleNewHosts() {
 	registered := map[string]string{"customer.acme": "https://hooks.acme.example/orders"}
 	publisher, err := webhook.NewHosts(func(topic string) string { return registered[topic] }, webhook.Config{})
