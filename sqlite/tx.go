@@ -11,6 +11,7 @@ import (
 	code "modernc.org/sqlite/lib"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // lock waits for the store's earlier write transactions. unlock admits the next.
@@ -40,12 +41,14 @@ func (s *store) write(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) err
 
 // transaction is like [store.write], for a caller that already holds the store's lock.
 func (s *store) transaction(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) error {
-	tx, conn, err := begin(ctx, db)
+	conn, release, err := sqlstore.Pin(ctx, db)
 	if err != nil {
 		return err
 	}
-	if conn != nil {
-		defer func() { _ = conn.Close() }()
+	defer release()
+	tx, err := begin(ctx, db, conn)
+	if err != nil {
+		return ended(ctx, err)
 	}
 	defer rollback(tx)
 	if err := f(tx); err != nil {
@@ -65,27 +68,12 @@ func (s *store) transaction(ctx context.Context, db dialect.DB, f func(tx *sql.T
 // 100 ms, so a long waiter rarely wins against busy writers (docs/internals/decisions.md, 21).
 const attemptTimeout = 50 * time.Millisecond
 
-// begin starts a write transaction. It waits up to the connection's busy_timeout, which it
-// restores before returning. If db is a pool, the caller must close conn; otherwise conn is nil.
-func begin(ctx context.Context, db dialect.DB) (tx *sql.Tx, conn *sql.Conn, err error) {
-	pool, ok := db.(*sql.DB)
-	if !ok { // a custom DB begins in its own way
-		tx, err = db.BeginTx(ctx, nil)
-		return tx, nil, err
+// begin starts a write transaction on conn, which [sqlstore.Pin] took from db. It waits up to the
+// connection's busy_timeout, which it restores before returning.
+func begin(ctx context.Context, db dialect.DB, conn *sql.Conn) (*sql.Tx, error) {
+	if conn == nil { // a custom DB begins in its own way
+		return db.BeginTx(ctx, nil)
 	}
-	conn, err = pool.Conn(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	tx, err = beginOn(ctx, conn)
-	if err != nil {
-		_ = conn.Close()
-		return nil, nil, ended(ctx, err)
-	}
-	return tx, conn, nil
-}
-
-func beginOn(ctx context.Context, conn *sql.Conn) (*sql.Tx, error) {
 	patience, err := busyTimeoutOf(ctx, conn)
 	if err != nil {
 		return nil, err
