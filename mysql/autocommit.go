@@ -3,9 +3,9 @@ package mysql
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/pool"
 )
 
 // This file runs single statements without BEGIN and COMMIT, which would be most of their cost. Each function holds on
@@ -34,13 +34,10 @@ func session(ctx context.Context, db dialect.DB) (c *sql.Conn, back func(), err 
 func endTx(ctx context.Context, c *sql.Conn, statement string) error {
 	_, err := c.ExecContext(ctx, statement)
 	if err != nil {
-		discard(c)
+		pool.Discard(c)
 	}
 	return err
 }
-
-// discard closes a session instead of returning it to the pool.
-func discard(c *sql.Conn) { _ = c.Raw(func(any) error { return driver.ErrBadConn }) }
 
 // readDirty is like [read], but at READ UNCOMMITTED. The driver first sets the level and then begins the transaction.
 // If only the second step fails, the level would apply to the session's next statement, so readDirty closes the
@@ -63,7 +60,7 @@ func readDirty(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) er
 		return do(tx)
 	})
 	if !began {
-		discard(c)
+		pool.Discard(c)
 	}
 	return err
 }

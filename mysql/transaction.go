@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/outbox-suite/outbox/internal/pool"
 )
 
 // A transaction rolls back when its context ends. Package sql would do that too, but in the background, so a
@@ -28,7 +30,7 @@ func (t *transaction) begin(opts *sql.TxOptions) (err error) {
 	t.tx, err = t.conn.BeginTx(beginning, opts)
 	detached := detach()
 	if err != nil {
-		discard(t.conn) // the isolation level may be set, and would apply to the session's next statement
+		pool.Discard(t.conn) // the isolation level may be set, and would apply to the session's next statement
 		return err
 	}
 	if !detached {
@@ -62,7 +64,7 @@ func (t *transaction) end(how func() error) error {
 		err = how()
 		_, refused := errors.AsType[*mysql.MySQLError](err)
 		if err != nil && !refused {
-			discard(t.conn)
+			pool.Discard(t.conn)
 		}
 	})
 	return err

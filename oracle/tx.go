@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
@@ -98,7 +99,7 @@ func (t *transaction) end(how func() error) error {
 	}
 	if err != nil || t.ctx.Err() != nil {
 		// A break may still be pending, so the pool must close the connection.
-		_ = t.conn.Raw(func(any) error { return driver.ErrBadConn })
+		pool.Discard(t.conn)
 	}
 	return err
 }

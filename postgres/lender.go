@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/pool"
 )
 
 // A sql.DB may borrow its connections from a pgxpool, its lender. It then reports no limit and no idle connections, and
@@ -151,6 +152,6 @@ func dropReadOnly(ctx context.Context, db *sql.DB) (dropped, old bool) {
 	}
 	// A pgxpool closes a connection that returns in a transaction. That works through any wrapper.
 	_ = run(ctx, conn, "BEGIN")
-	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
+	pool.Discard(conn)
 	return true, old
 }

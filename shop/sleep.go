@@ -7,6 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/pool"
 )
 
 // forever is longer than any process runs.
@@ -133,7 +134,7 @@ func (s *server) sleep(ctx context.Context, n night) {
 	call, cancel := context.WithTimeout(ctx, callTimeout)
 	for range s.db.Stats().Idle {
 		if c, err := s.db.Conn(call); err == nil {
-			discard(c)
+			pool.Discard(c)
 		}
 	}
 	cancel()

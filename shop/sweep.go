@@ -3,13 +3,13 @@ package shop
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"io"
 	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/readiness"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -203,15 +203,9 @@ func (w *sweeper) hangUp() {
 		_ = watch.Close()
 	}
 	if w.session != nil {
-		discard(w.session)
+		pool.Discard(w.session)
 	}
 	w.session, w.watch = nil, nil
-}
-
-// discard closes a connection instead of returning it to its pool.
-func discard(c *sql.Conn) {
-	_ = c.Raw(func(any) error { return driver.ErrBadConn })
-	_ = c.Close()
 }
 
 // prune removes the members that no longer belong in their groups, and returns the groups.

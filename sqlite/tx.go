@@ -3,7 +3,6 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"strconv"
 	"time"
@@ -11,6 +10,7 @@ import (
 	code "modernc.org/sqlite/lib"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -109,7 +109,7 @@ func begin(ctx context.Context, db dialect.DB, conn *sql.Conn) (*sql.Tx, error) 
 		if err == nil {
 			rollback(tx)
 		}
-		retire(conn)
+		pool.Discard(conn) // its short timeout would fail the application's transactions
 		return nil, errors.Join(err, failed)
 	}
 	return tx, err
@@ -128,9 +128,6 @@ func setBusyTimeout(ctx context.Context, conn *sql.Conn, patience time.Duration)
 	return err
 }
 
-// retire closes a connection whose short timeout or open transaction would fail the application's transactions.
-func retire(conn *sql.Conn) { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }
-
 // rollback ends a transaction, unless it has ended already.
 func rollback(tx *sql.Tx) { _ = tx.Rollback() }
 
@@ -138,7 +135,7 @@ func rollback(tx *sql.Tx) { _ = tx.Rollback() }
 func rollbackOn(ctx context.Context, conn *sql.Conn) {
 	_, err := conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
 	if err != nil && resultCode(err) != code.SQLITE_ERROR { // that code means that there is none
-		retire(conn)
+		pool.Discard(conn) // its open transaction would fail the application's
 	}
 }
 

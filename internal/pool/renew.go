@@ -104,9 +104,11 @@ func closeIdle(ctx context.Context, db *sql.DB) (closed int) {
 		if err != nil {
 			break
 		}
-		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
-		_ = conn.Close()
+		Discard(conn)
 		closed++
 	}
 	return closed
 }
+
+// Discard closes conn and its session, instead of returning that to the pool.
+func Discard(conn *sql.Conn) { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -370,7 +369,7 @@ func (t *Tail) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	config.RuntimeParams["application_name"] = applicationName
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if code(err) == "28P01" { // invalid_password: a newer pooled session may have the current password
-		_ = pooled.Raw(func(any) error { return driver.ErrBadConn })
+		pool.Discard(pooled)
 	}
 	return conn, err
 }

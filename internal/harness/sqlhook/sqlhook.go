@@ -6,6 +6,8 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+
+	"github.com/outbox-suite/outbox/internal/pool"
 )
 
 // Statement is one step on a connection.
@@ -100,7 +102,7 @@ func (c *tapConn) step(s Statement, do func() error) error {
 
 // Close implements [driver.Conn]: it closes the connection for good.
 func (c *tapConn) Close() error {
-	_ = c.owner.Raw(func(any) error { return driver.ErrBadConn })
+	pool.Discard(c.owner)
 	if err := c.owner.Close(); err != nil && !errors.Is(err, sql.ErrConnDone) {
 		return err
 	}
