@@ -358,7 +358,7 @@ func (t *Tail) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	if err := pooled.Raw(func(driverConn any) error {
 		c, ok := pool.ConnAs[*stdlib.Conn](driverConn)
 		if !ok {
-			return fmt.Errorf("connection is a %T: open the pool through pgx's stdlib to read the log", driverConn)
+			return fmt.Errorf("connection is a %T: to read the log, open the pool through pgx's stdlib, and without a wrapper that hides pgx", driverConn)
 		}
 		config = &c.Conn().Config().Config // a copy
 		return nil
