@@ -13,6 +13,11 @@ import (
 // Run receives and handles messages until ctx ends. Then it lets running handlers finish within
 // relay.Config.Grace, and returns nil. It returns an error only at the start, for example if
 // the database is not ready. It logs later failures and goes on.
+//
+// With relay.Config.UntilEmpty and a source, Run handles what is stored and what waits at the broker. It returns nil
+// once the source has counted zero waiting messages twice in a row, which takes five seconds or more, and
+// nothing is left to handle. It returns an error if ctx ends first, or after an idle minute in which no message has left
+// the broker. So a source that cannot count, such as that of Pub/Sub or webhooks, always ends in an error.
 func (c *Consumer) Run(ctx context.Context) error {
 	if len(c.handlers) == 0 {
 		return fmt.Errorf("consumer: %w: it has no handlers: call Handle before Run", outbox.ErrInvalid)
@@ -30,9 +35,18 @@ func (c *Consumer) Run(ctx context.Context) error {
 	c.start(ctx)
 	c.tryBegins(ctx)
 	c.relay.Store(r)
-	if c.cfg.Source == nil {
+	switch {
+	case c.cfg.Source == nil:
 		return r.Run(ctx)
+	case c.cfg.Relay.UntilEmpty:
+		return c.runUntilEmpty(ctx, r)
+	default:
+		return c.whileReceiving(ctx, r.Run)
 	}
+}
+
+// whileReceiving runs handle beside the receiver. When one ends, it stops the other and waits for it.
+func (c *Consumer) whileReceiving(ctx context.Context, handle func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	received := make(chan error, 1)
@@ -40,7 +54,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 		defer stop()
 		received <- c.receiver.Run(ctx, c.cfg.Source)
 	}()
-	err = r.Run(ctx)
+	err := handle(ctx)
 	stop()
 	return cmp.Or(err, <-received)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/relay"
@@ -56,12 +57,13 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 	receiving := position.WithKeeper(ctx, keeper{r.positions, r})
 	receiving = r.withSinkCheck(receiving)
 	for failures := 1; ; failures++ {
-		s := &session{r: r}
+		s := &session{r: r, counted: passthrough.Counted(ctx)}
 		began := time.Now()
 		err := source.Receive(receiving, s)
 		if ctx.Err() != nil {
 			return nil
 		}
+		s.counted(-1)
 		if time.Since(began) > maxBackoff {
 			failures = 1
 		}

@@ -18,6 +18,7 @@ import (
 // session is the [Sink] of one call of [Source.Receive].
 type session struct {
 	r       *Receiver
+	counted func(waiting int64)     // gets each count
 	refused atomic.Pointer[refusal] // the first batch that was not stored
 }
 
@@ -99,6 +100,7 @@ func (s *session) Waiting(n int64) {
 	if s.refused.Load() == nil {
 		s.r.noteSuccess()
 	}
+	s.counted(n)
 }
 
 func (s *session) Warn(err error) { s.r.warn(err) }
