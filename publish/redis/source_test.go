@@ -13,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/backuptest"
+	"github.com/outbox-suite/outbox/internal/testing/jobtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
@@ -25,7 +26,9 @@ import (
 func TestSource(t *testing.T) {
 	long.Slow(t, "runs the sources' suite")
 	t.Parallel()
-	sourcetest.Run(t, sourceTarget(newBroker(t)))
+	target := sourceTarget(newBroker(t))
+	jobtest.Run(t, target)
+	sourcetest.Run(t, target)
 }
 
 func TestSourceOnRedis8(t *testing.T) {

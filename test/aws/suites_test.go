@@ -12,6 +12,7 @@ import (
 	sqsapi "github.com/aws/aws-sdk-go-v2/service/sqs"
 
 	"github.com/outbox-suite/outbox/internal/testing/backuptest"
+	"github.com/outbox-suite/outbox/internal/testing/jobtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/publish/sourcetest"
@@ -118,6 +119,7 @@ func TestSource(t *testing.T) {
 		}
 		long.NightlyScenarios(t, "waits for timeouts, or sends much through a slow emulator",
 			"Instances", "Network", "Order", "Outage", "Receiver", "Store", "Waiting")
+		jobtest.Run(t, r.sourceTarget())
 		sourcetest.Run(t, r.sourceTarget())
 	}, "SQS", "SNS", "SNSWrapped")
 }

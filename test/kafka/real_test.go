@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/dockertest"
+	"github.com/outbox-suite/outbox/internal/testing/jobtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/kafka"
@@ -125,7 +126,15 @@ func runSources(t *testing.T, address string, b process) {
 			target.CutBack = server.CutBack
 		}
 		long.NightlyScenarios(t, "restarts the broker", "Outage", "Position/BeyondTheEnd")
+		jobtest.Run(t, target)
 		sourcetest.Run(t, target)
+	})
+	t.Run("markers", func(t *testing.T) { // each partition ends in a transaction's marker
+		target := sourceTarget(address)
+		target.Publisher = func(context.Context) (relay.Publisher, error) {
+			return kafka.Connect(address, kafka.Config{TransactionalID: "job"}, via(address))
+		}
+		jobtest.Run(t, target)
 	})
 	t.Run("positions", func(t *testing.T) { testPositions(t, r) })
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/backuptest"
+	"github.com/outbox-suite/outbox/internal/testing/jobtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
 	"github.com/outbox-suite/outbox/publish/nats"
@@ -35,7 +36,7 @@ func TestSource(t *testing.T) {
 		return nats.NewSource("nats://"+user+":"+password+"@"+addr, nats.SourceConfig{Subjects: []string{topic}})
 	}
 	durableOf := func(topic string) string { return strings.ReplaceAll(topic, ".", "-") }
-	sourcetest.Run(t, sourcetest.Target{
+	target := sourcetest.Target{
 		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 		New: func(_ context.Context, topic string) (receive.Source, error) {
 			return nats.NewSource(b.URL(), nats.SourceConfig{Subjects: []string{topic}}, patient)
@@ -71,7 +72,9 @@ func TestSource(t *testing.T) {
 		Network:        &sourcetest.Network{Address: b.Address, New: proxied},
 		Kill:           b.Kill, Start: b.Start,
 		Prefix: "ce-", Secret: password, Patience: await.Patience,
-	})
+	}
+	jobtest.Run(t, target)
+	sourcetest.Run(t, target)
 }
 
 // shop is a stream of numbered messages, with a sink for them.

@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/backuptest"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/jobtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/publish/pubsub"
@@ -34,7 +35,7 @@ func testSource(t *testing.T, c *cloud) {
 	at := func(_ context.Context, addr, _ string) (receive.Source, error) { return c.sourceAt(addr) }
 	long.NightlyScenarios(t, "waits for timeouts, or sends much through a slow emulator",
 		"Ack", "Instances", "Loss", "Network", "Order", "Outage", "Position", "Receiver", "Restore", "Start", "Stop", "Store", "Waiting")
-	sourcetest.Run(t, sourcetest.Target{
+	target := sourcetest.Target{
 		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 		New: func(ctx context.Context, topic string) (receive.Source, error) {
 			return at(ctx, c.strict.Address, topic)
@@ -57,7 +58,9 @@ func testSource(t *testing.T, c *cloud) {
 		Known:    map[string]string{"Content/HeadersAreExact": "Pub/Sub's attributes are text, so no producer can send one that is not UTF-8"},
 		Watch:    11 * time.Second, // longer than the subscription's deadline
 		Patience: await.Patience,
-	})
+	}
+	jobtest.RunUncounted(t, target)
+	sourcetest.Run(t, target)
 }
 
 // A receiver is a running [receive.Receiver].

@@ -21,6 +21,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/backuptest"
+	"github.com/outbox-suite/outbox/internal/testing/jobtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/sinktest"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
@@ -46,7 +47,7 @@ func testSuite(t *testing.T, b *broker) {
 			}
 			long.NightlyScenarios(t, "restarts the broker", "Outage")
 			long.NightlyScenarios(t, "waits for the source's periodic checks", "Position/Shared")
-			sourcetest.Run(t, sourcetest.Target{
+			target := sourcetest.Target{
 				Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 				New: func(_ context.Context, queue string) (receive.Source, error) { return open(b.Address, queue) },
 				Topic: func(context.Context) (string, error) {
@@ -86,7 +87,9 @@ func testSuite(t *testing.T, b *broker) {
 				SharesPosition: true,
 				SendHard:       func(_ context.Context, queue string, body []byte) error { return b.sendLong(queue, body) },
 				Secret:         password, Patience: await.Patience,
-			})
+			}
+			jobtest.Run(t, target)
+			sourcetest.Run(t, target)
 		})
 	}
 }
