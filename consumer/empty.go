@@ -10,25 +10,25 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// This file runs a consumer that has a source and relay.Config.UntilEmpty. Such a relay ends whenever the
-// handlers overtake the receiver, so one relay follows another until the broker is empty too.
-
-// runUntilEmpty handles what is stored and what waits at the broker. It begins with the relay r.
+// runUntilEmpty runs r until it has handled what is stored and what waits at the broker.
 func (c *Consumer) runUntilEmpty(ctx context.Context, r *relay.Relay) error {
 	broker := newBrokerWatch(c.receiver.State)
-	err := c.whileReceiving(passthrough.OnCount(ctx, broker.noteCount), func(ctx context.Context) error {
-		err := r.Run(ctx)
-		for err == nil && ctx.Err() == nil && broker.look() {
-			if backoff.Sleep(ctx, lookEvery) && !c.relay.Load().Empty(ctx) {
-				err = c.relayAgain(ctx)
-			}
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	c.identity.ExpectsMore.Store(true)
+	received := make(chan error, 1)
+	go func() {
+		err := c.receiveAll(running, r, broker)
+		if err != nil { // the receiver has refused the database
+			stop()
 		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	if err := c.relayAgain(ctx); err != nil { // for what the receiver has stored last
+		c.identity.ExpectsMore.Store(false)
+		r.Wake()
+		received <- err
+	}()
+	err := r.Run(running)
+	stop()
+	if err := cmp.Or(err, <-received); err != nil {
 		return err
 	}
 	if ctx.Err() != nil {
@@ -41,12 +41,14 @@ func (c *Consumer) runUntilEmpty(ctx context.Context, r *relay.Relay) error {
 	return nil
 }
 
-// relayAgain runs a relay like the last one.
-func (c *Consumer) relayAgain(ctx context.Context) error {
-	r, err := relay.New(c.outbox, c, c.relay.Load().Config())
-	if err != nil {
-		return fmt.Errorf("consumer: %w", err)
-	}
-	c.relay.Store(r)
-	return r.Run(ctx)
+// receiveAll receives until the broker is empty, or there is no hope of that.
+func (c *Consumer) receiveAll(ctx context.Context, r *relay.Relay, broker *brokerWatch) error {
+	return c.whileReceiving(passthrough.OnCount(ctx, broker.noteCount), func(ctx context.Context) error {
+		for backoff.Sleep(ctx, lookEvery) {
+			if r.Empty(ctx) && !broker.look() {
+				break
+			}
+		}
+		return nil
+	})
 }

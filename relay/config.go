@@ -105,7 +105,7 @@ type Config struct {
 	Grace time.Duration
 	// UntilEmpty ends Run when nothing is ready or due in any lane. Run waits for messages
 	// that another relay is publishing, for a pace, and for those it parked without counting an attempt. It does
-	// not wait for paused or other parked messages. Default: false.
+	// not wait for paused or other parked messages. A consumer also waits for its source. Default: false.
 	UntilEmpty bool
 	// WaitForDatabase makes Run wait if the database is slow or away at the start. Each failed try is an [Erred]
 	// event. A wrong password, missing tables and other wrong settings still end Run at once. Default: false.

@@ -191,6 +191,7 @@ func (d *driver) endIfDone() {
 		p.immediate = true
 	case d.isDrain():
 		d.ending = true
+	case r.consumer != nil && r.consumer.ExpectsMore.Load():
 	case !p.checked:
 		p.checked = true
 		d.start(func() func() {

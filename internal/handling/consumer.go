@@ -14,6 +14,8 @@ type Consumer struct {
 	Timeout time.Duration
 	// Receives reports whether it has a source. The instance that stores a message then wakes its own relay.
 	Receives bool
+	// ExpectsMore keeps a relay with UntilEmpty running, since messages may still come from the source.
+	ExpectsMore atomic.Bool
 	// TxCalls, unless 0, is the most calls of handlers with a transaction. Further ones would only
 	// wait for the pool, and handlers without a transaction can use them.
 	TxCalls atomic.Int64
