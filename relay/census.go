@@ -79,7 +79,7 @@ func (d *driver) count(h *hold) {
 		return err
 	}, func(error) {
 		took := d.now.Sub(next.began)
-		next.repeatAt = d.now.Add(max(scoutAfter, time.Duration(rescoutFactor*len(d.holds))*took))
+		next.repeatAt = d.now.Add(max(scoutAfter, searchFactor*took))
 		*c = next
 		for _, rule := range c.noisy {
 			r.gates.AddBacklog(&rule) // the next poll would come too late

@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -285,3 +286,25 @@ func TestImportKeepsItsBatches(t *testing.T) {
 
 // KeepsOrder is false, as a consumer's is, although a batch has several messages of a key.
 func (*batchShop) KeepsOrder() bool { return false }
+
+// Two imports run in one transaction each, and the one that began first commits last.
+func TestLateImportIsCounted(t *testing.T) {
+	withControls(t, 1, func(t *testing.T, c *controlled) {
+		var open []engine.Row
+		c.Uncommitted = func(row engine.Row) bool {
+			open = append(open, row)
+			return true
+		}
+		c.enqueue(t, c.o, ordersOf("late", 1500, 0)...)
+		c.Uncommitted = nil
+		c.importing(1, 500, 0)
+		c.delay("swap", 500*time.Millisecond) // the first count is slow
+		shop := shopTaking(400 * time.Millisecond)
+		defer run(t, c.o, shop, byTenant)()
+		time.Sleep(3 * time.Second)
+		for _, row := range open {
+			c.Commit(row)
+		}
+		c.wantQuiet(shop.broker, "live", 10*time.Second)
+	})
+}

@@ -44,6 +44,9 @@ func (w *world) planControls() {
 	r := rand.New(rand.NewPCG(w.seed, 1))
 	w.controls = controls{dice: r, pauses: map[string]pause{}}
 	w.Full, w.store.Controlled = true, true
+	if w.seed%4 == 2 { // tenants must break no other promise
+		w.Config.Tenant = "topic"
+	}
 	w.Operation = &operation{
 		Rate: pick(r, 0.5, 5, 40), MaxAge: pick(r, time.Second, 4*time.Second),
 		Backlog: pick(r, 0, 20, 200), OneKey: r.IntN(4) == 0, Halts: r.IntN(4) == 0,
