@@ -106,7 +106,7 @@ func (g *gate) pass(ctx context.Context, topic string, request func() error) (wa
 	if took < slowAfter && ctx.Err() == nil {
 		t.flow.streak = 0
 	}
-	if isLocal(err) {
+	if isLocal(err) && !mayBeOverload(err) {
 		return waited, err
 	}
 	if resume := time.Now().Add(relay.AskedDelay(err)); relay.IsUnavailable(err) && resume.After(g.resume) {

@@ -35,6 +35,12 @@ func (e localError) Unwrap() error { return e.error }
 
 func isLocal(err error) bool { return errors.As(err, new(localError)) }
 
+// mayBeOverload reports whether err is a 429 without Retry-After. The host may then have too many requests at once.
+func mayBeOverload(err error) bool {
+	answer, ok := errors.AsType[ambiguousError](err)
+	return ok && errors.Is(answer.error, statusError(http.StatusTooManyRequests))
+}
+
 // check returns an error if u is paused.
 func (s *urls) check(u *url.URL) error {
 	key := u.String()
@@ -58,15 +64,12 @@ func (s *urls) record(u *url.URL, answer *http.Response) error {
 		return goneUntil(time.Now().Add(s.gonePause))
 	case s.single:
 		return s.judge(u, err)
-	case status == http.StatusTooManyRequests:
-		s.limited.keep(u.String(), struct{}{}, relay.AskedDelay(err))
+	case status != http.StatusTooManyRequests:
+		return localError{s.judge(u, err)}
 	default:
-		err = s.judge(u, err)
+		s.limited.keep(u.String(), struct{}{}, relay.AskedDelay(err))
+		return localError{relay.Backpressure(err)} // the relay then delays only this topic
 	}
-	if relay.IsUnavailable(err) {
-		err = relay.Backpressure(err) // the relay then delays only this topic
-	}
-	return localError{err}
 }
 
 // judge turns an ambiguous answer into an ordinary failure once the URL's episode has lasted ambiguousFor.

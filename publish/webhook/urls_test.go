@@ -83,17 +83,22 @@ func TestRefusalsCostOtherURLsNothing(t *testing.T) {
 			if costsAttempt(errs[0]) != counts {
 				t.Errorf("status %d after a minute: got %v, want a failed attempt = %v", status, errs[0], counts)
 			}
-			if !relay.IsBackpressure(errs[1]) || errs[2] != nil {
-				t.Errorf("status %d: the other URLs got %v, want backpressure and nil", status, errs[1:])
+			if !relay.IsUnavailable(errs[1]) || relay.IsBackpressure(errs[1]) != (status == 429) || errs[2] != nil {
+				t.Errorf("status %d: the other URLs got %v, want an outage, or backpressure for a 429, and nil", status, errs[1:])
 			}
 		})
 	}
 }
 
-func TestRefusalsLeaveTheHostsConcurrency(t *testing.T) {
-	for _, status := range []int{404, 429} {
+// Only a 429 without Retry-After lowers the host's concurrency, since nothing else would slow the requests.
+func TestRefusalsAndTheHostsConcurrency(t *testing.T) {
+	for _, c := range []struct {
+		status     int
+		retryAfter string
+		rounds     int
+	}{{404, "", 1}, {429, "60", 1}, {429, "", 4}} {
 		bubble.Test(t, func(t *testing.T) {
-			p, _ := refusingHost(t, status, "")
+			p, _ := refusingHost(t, c.status, c.retryAfter)
 			load(t, p, 2)
 			for range 300 {
 				publishTo(t, p, "bad")
@@ -104,8 +109,8 @@ func TestRefusalsLeaveTheHostsConcurrency(t *testing.T) {
 				calls.Go(func() { publishTo(t, p, "good") })
 			}
 			calls.Wait()
-			if took := time.Since(began); took != 100*time.Millisecond {
-				t.Errorf("status %d: 16 requests took %v, want all at once", status, took)
+			if took := time.Since(began); took != 100*time.Millisecond*time.Duration(c.rounds) {
+				t.Errorf("%+v: 16 requests took %v", c, took)
 			}
 		})
 	}

@@ -32,8 +32,8 @@
 //   - other 5xx, or no answer on a connection: a failed attempt, because the message may
 //     be the cause. By default a relay retries for about three days.
 //
-// With [Hosts], a 3xx or 4xx answer concerns only its URL, so the host's other URLs go on. It is
-// [relay.Backpressure] instead of an outage, and a 429 never costs an attempt.
+// With [Hosts], a 3xx or 4xx answer concerns only its URL, so the host's other URLs go on. A 429 is
+// [relay.Backpressure], and never costs an attempt. Without Retry-After, it also lowers the host's concurrency.
 //
 // # Allowed addresses
 //
