@@ -66,6 +66,13 @@ func TestOperatorSeesNoisyTenant(t *testing.T) {
 		}
 	}
 
+	// Another message's failure counts, but with its own age.
+	execSQL(s, fmt.Sprintf("UPDATE outbox_parked SET available_at = %d WHERE state = 'retry' AND available_at < 4e15", time.Now().Add(time.Hour).UnixMicro()),
+		fmt.Sprintf("UPDATE outbox_parked SET reason = 'down', available_at = %d, created_at = %d WHERE state = 'retry' AND key = 'k60'",
+			time.Now().Add(time.Hour).UnixMicro(), time.Now().Add(-2*time.Hour).UnixMicro()))
+	s.Says(cli.ExitOK, "status", "oldest waits 2h", "because of a tenant's backlog")
+
+	s.Says(cli.ExitOK, "requeue --state retry --topic orders")
 	s.Says(cli.ExitOK, "expire --topic orders --after 1h")
 	if got := s.Deliver(); len(got) > 0 || s.Status("shelved")+s.Status("held") > 0 {
 		t.Errorf("%d messages were published and %d are shelved, want all expired", len(got), s.Status("shelved"))

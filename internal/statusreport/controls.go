@@ -23,7 +23,8 @@ type Controls struct {
 	Stranded bool
 	Backlogs Backlogs
 
-	explained map[outbox.Wait]bool // the keys have no age
+	explained map[outbox.Wait]bool     // the keys have no age
+	failing   map[string]time.Duration // by topic; see [Backlogs.failingAge]
 }
 
 // ReadControls reads the controls of o, and decides which of its waits they explain. If there is no control and

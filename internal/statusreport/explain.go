@@ -28,6 +28,7 @@ const (
 // show a fault. A count stays whole unless all of it is explained.
 func (c Controls) Unexplained(s outbox.Stats, waits Waits) (outbox.Stats, Waits) {
 	left := slices.DeleteFunc(slices.Clone(waits), func(w outbox.Wait) bool { return c.explained[outbox.Wait{Topic: w.Topic, State: w.State}] })
+	c.shorten(left)
 	isRetry := func(w outbox.Wait) bool { return w.State == outbox.Retry }
 	retries := slices.ContainsFunc(waits, isRetry) && !slices.ContainsFunc(left, isRetry)
 	if len(left) < len(waits) || c.PausedAll() {
@@ -46,11 +47,14 @@ func (c Controls) Unexplained(s outbox.Stats, waits Waits) (outbox.Stats, Waits)
 }
 
 // ExplainedRetries returns the topics whose retries wait only because of the controls, or for their tenant's turn.
+// Beside a backlog, a failure counts once it is late, since the topic's wait is that of the import.
 func ExplainedRetries(ctx context.Context, o *outbox.Outbox, list []outbox.Control, s outbox.Stats, waits Waits) (topics []string) {
 	c := Controls{List: list, Backlogs: readBacklogs(ctx, o, s)}
 	c.explainIn(ctx, o, s, waits, true)
 	for _, w := range waits {
-		if w.State == outbox.Retry && c.explained[outbox.Wait{Topic: w.Topic, State: w.State}] {
+		age, fails := c.failing[w.Topic]
+		explained := c.explained[outbox.Wait{Topic: w.Topic, State: w.State}] || fails && age <= TooOld
+		if w.State == outbox.Retry && explained {
 			topics = append(topics, w.Topic)
 		}
 	}
@@ -67,11 +71,7 @@ func (c *Controls) explainIn(ctx context.Context, o *outbox.Outbox, s outbox.Sta
 	c.explain(s, waits, served, func(f outbox.Filter, limit int) ([]outbox.Parked, error) {
 		return Within(ctx, glance, func(ctx context.Context) ([]outbox.Parked, error) { return o.Parked(ctx, f, 0, limit) })
 	})
-	for _, w := range waits {
-		if w.State == outbox.Retry && c.Backlogs.explainRetries(ctx, o, w.Topic) {
-			c.explained[outbox.Wait{Topic: w.Topic, State: w.State}] = true
-		}
-	}
+	c.explainBacklogs(ctx, o, waits)
 }
 
 // explain notes the waits that the controls explain. served reports whether a running relay obeys them.

@@ -1,6 +1,7 @@
 package statusreport
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -46,21 +47,51 @@ func (b Backlogs) String() string {
 	return fmt.Sprintf("%d, in %s; other tenants pass them", len(b), quoted(topics))
 }
 
-// mostInTurn is the most old retries of a topic that a backlog can explain.
+// mostInTurn is the most retries of a topic that a backlog can explain.
 const mostInTurn = 5000
 
-// explainRetries reports whether a topic's old retries only wait for their tenant's turn. A message
-// that was held behind a shelved one becomes a retry, and is as old as its import.
-func (b Backlogs) explainRetries(ctx context.Context, o *outbox.Outbox, topic string) bool {
+// failingAge returns the age of a topic's oldest retry that has failed or stalls, or 0 if there is none. The others only wait
+// for their tenant's turn, and are as old as their import. ok is false if the topic has no backlog, or the age is unknown.
+func (b Backlogs) failingAge(ctx context.Context, o *outbox.Outbox, topic string) (age time.Duration, ok bool) {
 	e := engine.Of(o)
 	if !e.Has.Builtin || !slices.Contains(b, topic) && !slices.Contains(b, "") {
-		return false
+		return 0, false
 	}
-	old := dialect.Filter{Topic: topic, States: []string{dialect.Retry}, OlderThan: TooOld}
+	retries := dialect.Filter{Topic: topic, States: []string{dialect.Retry}}
 	rows, err := Within(ctx, glance, func(ctx context.Context) ([]sqlrepair.Row, error) {
-		return sqlrepair.New(e.SQL(), o.DB()).Parked(ctx, old, 0, mostInTurn)
+		return sqlrepair.New(e.SQL(), o.DB()).Parked(ctx, retries, 0, mostInTurn)
 	})
-	return err == nil && len(rows) < mostInTurn && !slices.ContainsFunc(rows, func(r sqlrepair.Row) bool {
-		return frozen.KindOf(r.Reason).IsFailure() || time.Duration(r.Now-r.Due)*time.Microsecond > TooOld
-	})
+	for i := range rows {
+		r := &rows[i]
+		if frozen.KindOf(r.Reason).IsFailure() || r.Now-r.Due > TooOld.Microseconds() {
+			age = max(age, time.Duration(max(1, r.Now-r.Created))*time.Microsecond)
+		}
+	}
+	return age, err == nil && len(rows) < mostInTurn
+}
+
+// explainBacklogs notes the retries that wait only for their tenant's turn.
+func (c *Controls) explainBacklogs(ctx context.Context, o *outbox.Outbox, waits Waits) {
+	c.failing = make(map[string]time.Duration)
+	for _, w := range waits {
+		if w.State != outbox.Retry {
+			continue
+		}
+		switch age, ok := c.Backlogs.failingAge(ctx, o, w.Topic); {
+		case ok && age == 0:
+			c.explained[outbox.Wait{Topic: w.Topic, State: w.State}] = true
+		case ok:
+			c.failing[w.Topic] = age
+		}
+	}
+}
+
+// shorten gives each topic with a backlog the age of its failing retries, and keeps the longest wait first.
+func (c Controls) shorten(waits Waits) {
+	for i, w := range waits {
+		if age, ok := c.failing[w.Topic]; ok && w.State == outbox.Retry {
+			waits[i].Age = min(w.Age, age)
+		}
+	}
+	slices.SortStableFunc(waits, func(a, b outbox.Wait) int { return cmp.Compare(b.Age, a.Age) })
 }
