@@ -34,7 +34,8 @@ type Limit struct {
 	// rows. A settle then promotes fewer rows. If an engine ignores Depth, a parked backlog drains more slowly.
 	Depth int
 	// Shelf, if valid, names a shelf that no rule keeps back. [Turn.Due] should treat its rows as due after all others, which saves
-	// [Controller.Unshelve] a write for each. Paused and PausedTypes are then empty. An engine may ignore Shelf.
+	// [Controller.Unshelve] a write for each. Paused and PausedTypes do not apply to them, and are empty unless the shelf
+	// is a noisy tenant's. An engine may ignore Shelf.
 	Shelf sql.Null[int]
 }
 

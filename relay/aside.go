@@ -52,7 +52,10 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 			}
 		case d.expired(it):
 			d.expire(h, q.Pop())
-		case d.awaitsCount(h, it) && !it.Gate.Paused():
+		case d.staysOnShelf(it):
+			h.window.Finish(q.Pop(), window.Left)
+			h.reader.due.signal()
+		case d.awaitsCount(h, it):
 			return
 		case d.mustShelve(h, it):
 			d.shelve(h, q.Pop(), it.Gate.Shelf(it.Parked()))

@@ -73,7 +73,7 @@ package relay
 // Tenants:
 //
 //	census.go, internal/tenant        finding the noisy ones
-//	tenant.go                         shelving their backlogs, and giving them turns
+//	tenant.go, backlog.go             shelving their backlogs, and giving them turns
 //
 // A consumer's handlers:
 //

@@ -27,7 +27,9 @@ func (d *driver) readDue(h *hold, reserved window.Load) {
 	limit.Depth = r.depth
 	d.skipHidden(f, &limit)
 	limit.Shelf = d.relay.shelves.toRead(h)
-	f.shelf = limit.Shelf.V
+	if !limit.Shelf.Valid {
+		d.addBacklog(f, &limit)
+	}
 
 	var moved int
 	var more bool

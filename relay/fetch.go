@@ -3,6 +3,7 @@ package relay
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"maps"
 	"slices"
@@ -34,7 +35,7 @@ type fetch struct {
 	known    window.Known
 	mark     floors.Mark
 	hidden   map[dialect.TopicType]hiding // the classes that the read should skip
-	shelf    int                          // the shelf that it reads in place, if any
+	backlog  sql.Null[int]                // the shelf of the backlog that it includes
 	toHold   map[int64]bool               // the keys whose rows it holds; see holdSlowKeys
 
 	items []window.Item
@@ -238,7 +239,8 @@ func (d *driver) prepare(f *fetch, it *window.Item) {
 	it.Flow = c.Flow(it.Parked())
 	it.Due = f.began.Add(-max(0, it.Row.Overdue))
 	it.Gate = d.relay.gates.Of(it.Row.Topic, it.Row.Type)
-	it.Shelf = f.shelf
+	it.Shelf = f.backlog.V
+	it.InBacklog = f.backlog.Valid && wasNoisy(it) && it.Row.Overdue <= 0
 	_, it.Unwanted = f.hidden[it.TopicType()]
 	d.crashes.watch(h, it)
 	d.beginTrail(h, c)

@@ -32,6 +32,8 @@ type lane struct {
 	passAt  time.Time                    // the earliest time to read past a healthy backlog of retries
 	dueLast bool                         // the last read was for due messages
 
+	passedRetries bool // the last read of due messages skipped failing retries, to reach a backlog
+
 	mix    class.Mix
 	newest int64 // the highest seq that a read of ready messages has returned
 	scout  scout

@@ -27,6 +27,7 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 	w := &h.window
 	early := passedEarly(c.items, errs)
 	for i, it := range c.items {
+		d.noteBacklogResult(it, errs[i])
 		if it.Head() && errs[i] == nil {
 			it.Flow.Accept(d.now, c.beganFor(it))
 			w.Finish(it, window.Accepted)
@@ -86,7 +87,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 		it.Throttled++
 	case unavailable || timeout && !f.Class.CountsTimeouts:
 		f.Fail(timeout)
-		outage := class.Outage{Err: err, Began: c.Began, New: wasNoisy(it), Local: !unavailable || IsBackpressure(err)}
+		outage := class.Outage{Err: err, Began: c.Began, Local: !unavailable || IsBackpressure(err)}
 		if failedBefore(it) {
 			outage.Age = it.Row.Age
 		}

@@ -148,7 +148,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 		destination = destinations.Destination
 		r.gates = gate.New(destination)
 	}
-	r.shelves = shelves{gates: r.gates, byLane: make([][]int, lanes)}
+	r.shelves = shelves{gates: r.gates, byLane: make([][]int, lanes), rests: map[int]rest{}}
 	r.classes = class.New(class.Config{Calls: calls, Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Destination: destination, Report: r.reportBreaker})
 	return r, nil
 }

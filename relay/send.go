@@ -136,7 +136,7 @@ func (d *driver) mayTry(h *hold, q *window.Queue) bool {
 	}
 	it := q.Front()
 	switch {
-	case d.breakerWait(it) > 0:
+	case d.breakerWait(it) > 0, d.staysOnShelf(it):
 		return false
 	case q.Gate.Allows(it.Parked()) <= 0: // an operator has paused it, or its rate limit has no token
 		return false
@@ -150,9 +150,9 @@ func (d *driver) mayTry(h *hold, q *window.Queue) bool {
 }
 
 // breakerWait returns how long its class's circuit breaker keeps a message from being tried. A new
-// message waits only for a delay that the broker has asked for.
+// message, also in a tenant's backlog, waits only for a delay that the broker has asked for.
 func (d *driver) breakerWait(it *window.Item) time.Duration {
-	if it.Parked() {
+	if it.Parked() && !it.InBacklog {
 		return it.Flow.Class.Wait(d.now, it.Due)
 	}
 	return it.Flow.Class.Asked(d.now)

@@ -13,7 +13,7 @@ import (
 // This file moves the messages that an operator's rule keeps back out of the way, and brings them back. The rule is
 // a pause, or a pace: a rate limit that gives one token per try. Such a message is parked on the rule's shelf,
 // a range of due times in the far future. To unshelve it is to make it due, so that a read finds it.
-// The backlogs of noisy tenants have shelves too; see tenant.go.
+// The backlogs of noisy tenants have shelves too; see backlog.go.
 //
 // A message waits on its shelf while:
 //
@@ -122,7 +122,7 @@ func (d *driver) unshelveLane(h *hold) {
 		}
 		n := u.unshelveSize(d.loop, shelf, pace, d.relay.batch.Rows)
 		if b, ok := d.relay.gates.Backlog(shelf); ok {
-			n = min(n, d.portion(h, b))
+			n = min(n, d.portion(h, shelf, b))
 		}
 		if n == 0 || !d.mayUnshelve(h) || d.readsInPlace(h, shelf) {
 			continue

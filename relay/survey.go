@@ -18,7 +18,8 @@ import (
 // shelves is what a relay knows about all lanes' shelves.
 type shelves struct {
 	gates  *gate.Set
-	byLane [][]int // the shelves that have messages, the least recently served first
+	byLane [][]int      // the shelves that have messages, the least recently served first
+	rests  map[int]rest // by shelf
 
 	current    bool        // a survey has begun since the start, the last end of a pause and the last failure
 	surveyAt   time.Time   // the earliest time for the next survey
@@ -50,17 +51,22 @@ func (s *shelves) served(lane, shelf int, more bool) {
 	}
 }
 
-// toRead returns a shelf whose messages a read may take without their being unshelved, since no rule keeps them back.
+// toRead returns a shelf whose messages a read may take without their being unshelved, since its rule has ended.
 func (s *shelves) toRead(h *hold) (none sql.Null[int]) {
 	if len(h.lane.hidden) > 0 {
 		return none
 	}
 	for _, shelf := range s.byLane[h.lease.Lane] {
-		if !s.gates.Closed(shelf) && s.gates.Pace(shelf) == nil {
+		if s.unruled(shelf) && !s.isBacklog(shelf) {
 			return sql.Null[int]{V: shelf, Valid: true}
 		}
 	}
 	return none
+}
+
+// unruled reports whether a shelf's messages are neither paused nor paced.
+func (s *shelves) unruled(shelf int) bool {
+	return !s.gates.Closed(shelf) && s.gates.Pace(shelf) == nil
 }
 
 // isBacklog reports whether a shelf is for a noisy tenant's backlog.

@@ -2,16 +2,14 @@ package relay
 
 import (
 	"errors"
-	"slices"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
 // This file lets quiet tenants pass noisy ones. A tenant is no class: it has no limits, breaker or batches of
-// its own. Its backlog moves to a shelf, out of the way of new messages. Reads take the shelves in turn, after all due retries.
+// its own. Its backlog moves to a shelf, out of the way of new messages. backlog.go brings it back.
 
 // errNoisy is the reason of a message on a backlog's shelf.
 var errNoisy = errors.New(frozen.TenantText)
@@ -55,7 +53,7 @@ func (d *driver) noisyShelf(c *census, it *window.Item) (shelf int, ok bool) {
 }
 
 // holdSlowKeys makes a read of ready messages hold, and not skip, the rows behind slow parked messages. An
-// import may have few keys, and a read skips at most [dialect.MaxExcepted] rows.
+// import may have few keys, and a read skips at most dialect.MaxExcepted rows.
 func (d *driver) holdSlowKeys(f *fetch) {
 	if d.relay.tenants == nil {
 		return
@@ -68,54 +66,3 @@ func (d *driver) holdSlowKeys(f *fetch) {
 
 // shelving reports whether the lane has yet to read messages that it will shelve.
 func (l *lane) shelving() bool { return len(l.census.noisy) > 0 && l.census.through > l.newest }
-
-// passTurn moves a backlog's shelf to the end of the line, once a message gets a call from there.
-func (d *driver) passTurn(h *hold, it *window.Item) {
-	fromShelf := wasNoisy(it) && it.Row.Overdue <= 0
-	if fromShelf && d.relay.shelves.isBacklog(it.Shelf) {
-		const more = true // until a survey shows otherwise
-		d.relay.shelves.served(h.lease.Lane, it.Shelf, more)
-	}
-}
-
-// hadTurn reports whether a parked message must leave its window, so that the next read
-// reaches due retries and other shelves. A slow handler would need minutes for a window.
-func (d *driver) hadTurn(h *hold, it *window.Item) bool {
-	if it.Kind != window.Retry || it.Part != 0 || it.Marked() {
-		return false
-	}
-	return d.relay.shelves.haveBacklog(h.lease.Lane) && d.reachedOrSetTimer(it.Read.Add(d.cfg.Turn))
-}
-
-// unhideBacklogs asks for a read when a class is no longer hidden. No poll would, if all its messages are on a shelf.
-func (d *driver) unhideBacklogs(h *hold) {
-	if !d.relay.shelves.haveBacklog(h.lease.Lane) {
-		return
-	}
-	for what, hiding := range h.lane.hidden {
-		if d.reachedOrSetTimer(hiding.until) {
-			h.unhide(what)
-		}
-	}
-}
-
-// maxPortion is the most messages to take off a backlog's shelf at a time.
-const maxPortion = 32
-
-// portion returns how many messages to take off a backlog's shelf now. They will stand before
-// quiet tenants' retries, so there are none while others of their kind wait.
-func (d *driver) portion(h *hold, b dialect.TopicType) int {
-	like := func(what dialect.TopicType) bool {
-		return b.Topic == "" || what.Topic == b.Topic && (what.Type == "" || what.Type == b.Type)
-	}
-	queued := slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool { return q.Holds(window.Retry) && like(q.TopicType) })
-	if queued || h.reader.due.wanted() {
-		return 0
-	}
-	for what := range h.lane.hidden {
-		if like(what) {
-			return 0
-		}
-	}
-	return min(max(1, d.relay.classes.Free()), maxPortion)
-}

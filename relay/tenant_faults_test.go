@@ -153,13 +153,11 @@ func TestImportStaysShelvedInAnOutage(t *testing.T) {
 			}
 			return well.answer(ctx, m)
 		}}}
-		cfg := byTenant
-		cfg.Batch = 100 // each sweep tries a window
-		defer run(t, c.o, shop, cfg)()
+		defer run(t, c.o, shop, byTenant)()
 		time.Sleep(2 * time.Second)
 		down.Store(true)
 		time.Sleep(5 * time.Minute)
-		c.wantShelved(2000)
+		c.wantShelved(2500)
 		down.Store(false)
 		time.Sleep(2 * time.Minute)
 		shop.wantAll(t, "orders", 3000)
@@ -239,6 +237,53 @@ func TestImportRenewsItsShelf(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		if rules := c.rules(); len(rules) != 1 {
 			t.Errorf("got the rules %v, want one", rules)
+		}
+	})
+}
+
+// Two tenants share a type, and with it a breaker. One's messages all fail, and a part of them are retries already.
+func TestImportPassesAFailingImport(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
+	for name, fault := range map[string]error{"unavailable": errAway, "refused": errors.New("no")} {
+		t.Run(name, func(t *testing.T) {
+			withControls(t, 2, func(t *testing.T, c *controlled) {
+				shop := &service{broker: &broker{answer: func(_ context.Context, m relay.Message) error {
+					time.Sleep(200 * time.Millisecond)
+					if m.Headers["tenant"] == "sick" {
+						return fault
+					}
+					return nil
+				}}}
+				c.enqueue(t, c.o, ordersOf("sick", 1500, 0)...)
+				stop := run(t, c.o, shop, sixteen)
+				time.Sleep(time.Minute)
+				stop()
+				c.enqueue(t, c.o, ordersOf("sick", 1500, 0)...)
+				c.importing(1, 600, 600)
+				defer run(t, c.o, shop, byTenant)()
+				time.Sleep(time.Minute)
+				shop.wantAll(t, "orders", 600)
+			})
+		})
+	}
+}
+
+// An import stays apart from the other paused messages, whether it came before the pause or during it.
+func TestQuietTenantsGoFirstAfterAPause(t *testing.T) {
+	withControls(t, 2, func(t *testing.T, c *controlled) {
+		c.importing(1, imported, imported)
+		shop := shopTaking(time.Second)
+		defer run(t, c.o, shop, byTenant)()
+		time.Sleep(3 * time.Second)
+		c.must(c.op.Pause(t.Context(), orders, 0))
+		time.Sleep(2 * aPoll)
+		c.enqueue(t, c.o, ordersOf("during", 500, 500)...)
+		c.enqueue(t, c.o, ordersOf("patient", 10, 10)...)
+		time.Sleep(time.Minute)
+		c.resume(orders)
+		time.Sleep(5 * time.Second)
+		if got := shop.byTenant(t); got["patient"] != 10 {
+			t.Errorf("accepted %v, want all 10 of the patient tenant", got)
 		}
 	})
 }

@@ -47,7 +47,7 @@ func (b *batch) add(r *Row, age time.Duration) {
 
 func (m *Store) excepted(r *Row, limit *dialect.Limit) bool {
 	paused := slices.Contains(limit.Paused, r.Topic) || slices.Contains(limit.PausedTypes, dialect.TopicType{Topic: r.Topic, Type: r.Type})
-	return !m.Lax && (r.KeyHash.Valid && slices.Contains(limit.Except, r.KeyHash.V) || r.Pos != 0 && paused)
+	return !m.Lax && (r.KeyHash.Valid && slices.Contains(limit.Except, r.KeyHash.V) || r.Pos != 0 && paused && r.Shelf() < 0)
 }
 
 // markBlocked sets Blocked on the rows whose key has a blocking row.

@@ -144,6 +144,7 @@ func testUnshelve(f *Fixture) {
 	open := sql.Null[int]{V: shelf, Valid: true}
 	f.Is("read in place", f.Due(dialect.Limit{Rows: 99, Shelf: open}), "[x1 x2 a1 a2 x4]")
 	f.Is("read in place, with an exact limit", f.Due(dialect.Limit{Rows: 5, Shelf: open}), "[x1 x2 a1 a2 x4]")
+	f.Is("read in place, with hidden retries", f.Due(dialect.Limit{Rows: 99, Shelf: open, Paused: []string{"x1", "a1"}}), "[x1 x2 a1 a2 x4]")
 	f.Is("read in place, up to the limit", f.Due(dialect.Limit{Rows: 2, Shelf: open}), "[x1 x2]")
 	f.Is("read in place, without a key", f.Due(dialect.Limit{Rows: 3, Shelf: open, Except: []int64{lettered("a1")[0].KeyHash.V}}), "[x1 x2 x4]")
 	for _, c := range []struct {

@@ -82,9 +82,6 @@ type Outage struct {
 	// Began is when the call began, and Age the message's age if it has failed before.
 	Began time.Time
 	Age   time.Duration
-	// New reports that the message comes from its tenant's shelf. It opens the breaker as a new
-	// message does, or a short outage would turn the whole shelf into retries.
-	New bool
 	// Local reports that the error says nothing about the destination's other classes.
 	Local bool
 	// Asked is the delay that the broker asks for.
@@ -105,7 +102,7 @@ func (f *Flow) RecordOutage(now time.Time, o Outage) time.Duration {
 			c.destination.asked = now.Add(o.Asked)
 		}
 	}
-	othersPass := c.answered.After(o.Began) || f.isRetries() && !o.New && c.working(now)
+	othersPass := c.answered.After(o.Began) || f.isRetries() && c.working(now)
 	switch {
 	case !c.breaker.closed():
 		if longer || f.isRetries() && !now.Before(c.breaker.probeAt) {

@@ -61,7 +61,9 @@ type Item struct {
 	Throttled int
 	// Deadline is by the database's clock, or zero.
 	Deadline time.Time
-	// Shelf goes with the outcome Shelved. Until then, it is the shelf that the item's read included.
+	// InBacklog reports whether the row is still on a noisy tenant's shelf.
+	InBacklog bool
+	// Shelf goes with InBacklog, and with the outcome Shelved.
 	Shelf int
 	// These describe a failure. Until there is one, Due is when a retry came due.
 	Counted bool
