@@ -14,30 +14,24 @@ import (
 // backlog's shelf. Those messages stay on the shelf until they have an outcome. A backlog waits while:
 //
 //   - it is paused, or has a pace, which unshelves it instead (mayRead);
-//   - its own messages meet an outage (rests); or
+//   - its own messages meet an outage (rests), or its class must wait (askedToWait); or
 //   - retries of its class wait for a call (queued, skipsHealthy), or fill the read (addBacklog).
 
-// addBacklog adds the next backlog to a read of due messages. If retries of its class
-// fail, they may be another tenant's and never end. Every second read then skips them.
+// addBacklog adds the next backlog to a read of due messages. If failed messages have used up the last
+// turn, the read skips those of the backlog's class. They may be another tenant's, and never end.
 func (d *driver) addBacklog(f *fetch, limit *dialect.Limit) {
 	h := f.hold
-	passedLast := h.lane.passedRetries
-	h.lane.passedRetries = false
 	for _, shelf := range d.relay.shelves.byLane[h.lease.Lane] {
 		b, ok := d.relay.gates.Backlog(shelf)
-		if !ok || !d.mayRead(shelf) || h.queued(b) || d.skipsHealthy(f, b) {
-			continue
-		}
-		asked, failing := d.classState(b)
-		if asked {
+		if !ok || !d.mayRead(shelf) || d.askedToWait(b) || h.queued(b) || d.skipsHealthy(f, b) {
 			continue
 		}
 		f.backlog = sql.Null[int]{V: shelf, Valid: true}
 		limit.Shelf = f.backlog
-		if failing && !passedLast && len(limit.Paused)+len(limit.PausedTypes) < dialect.MaxPaused {
+		if h.lane.retriedLast && !isShared(b) && len(limit.Paused)+len(limit.PausedTypes) < dialect.MaxPaused {
 			limit.PausedTypes = append(limit.PausedTypes, b)
-			h.lane.passedRetries = true
-			h.reader.due.signal()
+			h.lane.retriedLast = false
+			h.reader.due.signal() // for what it skips
 		}
 		return
 	}
@@ -53,14 +47,13 @@ func (d *driver) skipsHealthy(f *fetch, b dialect.TopicType) bool {
 	return false
 }
 
-// classState reports whether the class of a backlog has asked for a delay, and whether its last retry has failed.
-func (d *driver) classState(b dialect.TopicType) (asked, failing bool) {
+// askedToWait reports whether the broker or the handler of a backlog has asked for a delay.
+func (d *driver) askedToWait(b dialect.TopicType) bool {
 	if isShared(b) {
-		return false, false
+		return false
 	}
-	const retry = true
 	c := d.useClass(&dialect.Row{Message: dialect.Message{Topic: b.Topic, Type: b.Type}})
-	return !d.reachedOrSetTimer(d.now.Add(c.Asked(d.now))), c.Flow(retry).Failed()
+	return !d.reachedOrSetTimer(d.now.Add(c.Asked(d.now)))
 }
 
 // isShared reports whether b stands for all backlogs without a shelf of their own.
@@ -119,8 +112,9 @@ func (d *driver) noteBacklogResult(it *window.Item, err error) {
 	}
 }
 
-// passTurn moves a backlog to the end of its lane's line, once one of its messages gets a call.
+// passTurn records that a parked message gets a call. Its backlog goes to the end of the lane's line.
 func (d *driver) passTurn(h *hold, it *window.Item) {
+	h.lane.retriedLast = failedBefore(it)
 	if it.InBacklog {
 		const more = true // until a survey shows otherwise
 		d.relay.shelves.served(h.lease.Lane, it.Shelf, more)

@@ -32,7 +32,7 @@ type lane struct {
 	passAt  time.Time                    // the earliest time to read past a healthy backlog of retries
 	dueLast bool                         // the last read was for due messages
 
-	passedRetries bool // the last read of due messages skipped failing retries, to reach a backlog
+	retriedLast bool // the last parked message to get a call had failed before
 
 	mix    class.Mix
 	newest int64 // the highest seq that a read of ready messages has returned

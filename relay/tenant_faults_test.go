@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -244,7 +245,9 @@ func TestImportRenewsItsShelf(t *testing.T) {
 // Two tenants share a type, and with it a breaker. One's messages all fail, and a part of them are retries already.
 func TestImportPassesAFailingImport(t *testing.T) {
 	long.NightlyUnderRace(t, "simulates a long load")
-	for name, fault := range map[string]error{"unavailable": errAway, "refused": errors.New("no")} {
+	for name, fault := range map[string]error{
+		"unavailable": errAway, "refused": errors.New("no"), "later": &handling.LaterError{Err: errors.New("429"), Delay: time.Second},
+	} {
 		t.Run(name, func(t *testing.T) {
 			withControls(t, 2, func(t *testing.T, c *controlled) {
 				shop := &service{broker: &broker{answer: func(_ context.Context, m relay.Message) error {
