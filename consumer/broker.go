@@ -13,8 +13,8 @@ import (
 const (
 	// lookEvery is how long a consumer with nothing to handle waits between two looks at its receiver.
 	lookEvery = time.Second
-	// maxIdleLooks is how many looks in a row may find no progress. They outlast the time for which
-	// the sources, by default, let a killed instance keep its messages.
+	// maxIdleLooks is how many looks in a row may find no progress. By default, sources
+	// take back a killed instance's messages sooner.
 	maxIdleLooks = 60
 	// confirmAfter is how far apart two counts of zero must be; sources count about every five seconds. One zero
 	// is not enough: it may be approximate, miss messages on their way here, or come from one source of several.

@@ -72,7 +72,7 @@ func (h *hold) queued(b dialect.TopicType) bool {
 // mayRead reports whether a backlog's messages may be tried straight from its shelf.
 func (d *driver) mayRead(shelf int) bool { return d.relay.shelves.unruled(shelf) && !d.rests(shelf) }
 
-// staysOnShelf reports whether a message was read from a backlog that must wait since.
+// staysOnShelf reports whether a message was read from a backlog that must wait now.
 func (d *driver) staysOnShelf(it *window.Item) bool {
 	return it.InBacklog && it.Part == 0 && !it.Marked() && !d.mayRead(it.Shelf)
 }

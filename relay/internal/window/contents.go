@@ -57,7 +57,7 @@ func (w *Window) LastSeq() (seq int64) {
 	return seq
 }
 
-// SlowKeys returns the keys that have only parked items, of which one has waited since before the given time.
+// SlowKeys returns the keys that have only parked items, and have waited since before the given time.
 func (w *Window) SlowKeys(before time.Time) map[int64]bool {
 	keys := make(map[int64]bool)
 	for _, it := range w.items {
