@@ -58,3 +58,31 @@ func (t *trial) controlledDestination() (to *trial, ok bool) {
 	}
 	return to, to.target.meets(controlNeeds...)
 }
+
+var moveCarriesBacklogs = Scenario{
+	Name:    "Move/CarriesTenantBacklogs",
+	Promise: "a move carries a noisy tenant's shelved messages, and no later pause on the target holds them by mistake",
+	Needs:   slices.Concat(moveNeeds, []Need{Controls, Rosters}),
+	lanes:   1,
+	run: func(t *trial) {
+		to, ok := t.controlledDestination()
+		if !ok {
+			return
+		}
+		release := t.slowImport()
+		r := t.start(withTenants)
+		t.await("the import to be shelved", func() bool { return t.stats().Ready == 0 })
+		r.stop()
+		release()
+		shelved := t.stats().Shelved
+
+		_, err := move.Run(t.ctx, t.box, to.box, moveConfig())
+		t.must(err, "move")
+		t.expect("shelved messages on the target", int(to.stats().Shelved), int(shelved))
+		to.pause(outbox.Scope{Topic: "other"}, 0)
+		t.startOn(to)
+		t.awaitPublished()
+		to.awaitEmpty()
+		t.verify()
+	},
+}

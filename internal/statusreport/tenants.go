@@ -9,10 +9,9 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backlog"
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
 )
 
 // Backlogs has the topic of each noisy tenant's shelf that is not empty. It is "" for the shelf that they share.
@@ -47,27 +46,15 @@ func (b Backlogs) String() string {
 	return fmt.Sprintf("%d, in %s; other tenants pass them", len(b), quoted(topics))
 }
 
-// mostInTurn is the most retries of a topic that a backlog can explain.
-const mostInTurn = 5000
-
-// failingAge returns the age of a topic's oldest retry that has failed or stalls, or 0 if there is none. The others only wait
-// for their tenant's turn, and are as old as their import. ok is false if the topic has no backlog, or the age is unknown.
+// failingAge returns [backlog.FailingAge]. ok is false if the topic has no backlog, or the age is unknown.
 func (b Backlogs) failingAge(ctx context.Context, o *outbox.Outbox, topic string) (age time.Duration, ok bool) {
-	e := engine.Of(o)
-	if !e.Has.Builtin || !slices.Contains(b, topic) && !slices.Contains(b, "") {
+	if !slices.Contains(b, topic) && !slices.Contains(b, "") {
 		return 0, false
 	}
-	retries := dialect.Filter{Topic: topic, States: []string{dialect.Retry}}
-	rows, err := Within(ctx, glance, func(ctx context.Context) ([]sqlrepair.Row, error) {
-		return sqlrepair.New(e.SQL(), o.DB()).Parked(ctx, retries, 0, mostInTurn)
+	age, err := Within(ctx, glance, func(ctx context.Context) (time.Duration, error) {
+		return backlog.FailingAge(ctx, engine.Of(o), o.DB(), topic, TooOld)
 	})
-	for i := range rows {
-		r := &rows[i]
-		if frozen.KindOf(r.Reason).IsFailure() || r.Now-r.Due > TooOld.Microseconds() {
-			age = max(age, time.Duration(max(1, r.Now-r.Created))*time.Microsecond)
-		}
-	}
-	return age, err == nil && len(rows) < mostInTurn
+	return age, err == nil
 }
 
 // explainBacklogs notes the retries that wait only for their tenant's turn.

@@ -34,7 +34,7 @@ with any backlog. It needs no relay. The states are:
   ready      will be published next
   scheduled  are delayed, and wait for their time
   retry      failed, and will be tried again after a backoff
-  shelved    wait because of a pause, a rate limit (pace) or their tenant's backlog
+  shelved    wait for a pause, a rate limit (pace) or their tenant's turn
   held       wait behind a failed or shelved message of their key
   dead       need a person (dead letters): see parked, requeue and discard
 

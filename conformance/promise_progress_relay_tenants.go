@@ -2,12 +2,10 @@ package conformance
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/move"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -76,33 +74,5 @@ var quietTenantsPass = Scenario{
 		t.crash(r)
 		release()
 		t.finish()
-	},
-}
-
-var moveCarriesBacklogs = Scenario{
-	Name:    "Move/CarriesTenantBacklogs",
-	Promise: "a move carries a noisy tenant's shelved messages, and no later pause on the target holds them by mistake",
-	Needs:   slices.Concat(moveNeeds, []Need{Controls, Rosters}),
-	lanes:   1,
-	run: func(t *trial) {
-		to, ok := t.controlledDestination()
-		if !ok {
-			return
-		}
-		release := t.slowImport()
-		r := t.start(withTenants)
-		t.await("the import to be shelved", func() bool { return t.stats().Ready == 0 })
-		r.stop()
-		release()
-		shelved := t.stats().Shelved
-
-		_, err := move.Run(t.ctx, t.box, to.box, moveConfig())
-		t.must(err, "move")
-		t.expect("shelved messages on the target", int(to.stats().Shelved), int(shelved))
-		to.pause(outbox.Scope{Topic: "other"}, 0)
-		t.startOn(to)
-		t.awaitPublished()
-		to.awaitEmpty()
-		t.verify()
 	},
 }
