@@ -77,7 +77,7 @@ package outbox
 //   - message.go defines messages and typed events, and validates them. followup.go makes stable ids for a handler's messages.
 //   - write.go enqueues and cancels messages, and counts revisions.
 //   - wake.go wakes relays after a commit.
-//   - look.go counts, lists and finds messages.
+//   - look.go counts messages and lists the parked ones. find.go finds them by id or key, and lists the done ones.
 //   - filter.go validates a filter, and converts it for internal/selection.
 //   - repair.go requeues and discards messages, and replay.go replays them or undoes a discard. Both yield the type in
 //     selection.go, and internal/selection decides what it holds.

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// The guides in docs/operate quote pausePayments and requeueOrders.
+// The guides in docs/operate quote pausePayments, requeueOrders and listOrders.
 
 func pausePayments(ctx context.Context, box *outbox.Outbox) error {
 	operator, err := box.As("ada", "the bank is down") // who and why, for the audit log
@@ -39,6 +41,42 @@ func requeueOrders(ctx context.Context, box *outbox.Outbox) (int, error) {
 		return 0, err
 	}
 	return operator.Requeue(ctx, outbox.Filter{Topic: "orders"}, 0) // 0 means no limit
+}
+
+func listOrders(ctx context.Context, box *outbox.Outbox, w io.Writer) error {
+	filter := outbox.Filter{Topic: "orders", Since: 12 * time.Hour}
+	opts := outbox.FindOptions{Limit: 100}
+	for {
+		page, next, err := box.FindPublished(ctx, filter, opts)
+		if err != nil {
+			return err
+		}
+		for _, m := range page {
+			content, _, err := box.Content(ctx, m.ID, true) // with the payload
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(w, m.ChangedAt(), m.ID, string(content.Payload))
+		}
+		if next == "" {
+			return nil
+		}
+		opts.After = next
+	}
+}
+
+func TestListOrders(t *testing.T) {
+	box := outboxtest.New(t, outbox.Config{})
+	enqueueOne(t, box, "payments")
+	for range 101 {
+		enqueueOne(t, box, "orders")
+	}
+	deliver(t.Context(), box, func(relay.Message) error { return nil })
+	var b strings.Builder
+	err := listOrders(t.Context(), box, &b)
+	if n := strings.Count(b.String(), " {}\n"); n != 101 || err != nil {
+		t.Errorf("listOrders printed %d payloads and returned %v, want 101", n, err)
+	}
 }
 
 func TestPausePayments(t *testing.T) {

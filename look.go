@@ -13,11 +13,8 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
 // Stats holds counts of messages and lanes.
@@ -150,23 +147,6 @@ func (o *Outbox) Recent(ctx context.Context) (Recent, error) {
 	return r, nil
 }
 
-// Standing describes the state of a message, without its content.
-type Standing = dialect.Standing
-
-// Find returns the states of a message, latest first. A replayed message has an entry for each
-// time it was published, and one for its current state. The result is empty if the message was
-// never committed here, was published without retention, or was purged. Find reads by index and
-// takes no locks. If the Store is not a [dialect.Viewer], the error matches
-// [errors.ErrUnsupported].
-func (o *Outbox) Find(ctx context.Context, id uuid.UUID) ([]Standing, error) {
-	list, err := o.engine().Viewer.ViewMessage(ctx, o.db, id)
-	for i := range list {
-		frozen.DecodeStanding(&list[i])
-	}
-	slices.SortStableFunc(list, func(a, b Standing) int { return cmp.Compare(a.Since, b.Since) })
-	return list, o.wrap("find", err)
-}
-
 // Wait is the age of a topic's oldest message in one state.
 type Wait = dialect.Wait
 
@@ -204,90 +184,4 @@ func (o *Outbox) Waits(ctx context.Context) ([]Wait, error) {
 		}
 	}
 	return oldest, nil
-}
-
-// KeyMessage is a message of a key, without its content.
-type KeyMessage struct {
-	ID uuid.UUID
-	Standing
-	// Erased reports whether [Outbox.Erase] has removed its content.
-	Erased bool
-}
-
-// FindKey lists the messages of a key in every state, in the key's order. Scheduled messages have no
-// place in that order yet and come last. A replayed message has one more entry for each replay. The list
-// holds the last limit messages (0 means all), and total counts them all.
-//
-// The key must match exactly; the empty string is the empty key. Keys have no index, so FindKey reads the key's lane
-// and all parked and done messages, without their payloads, in short transactions. It finds every message that exists
-// throughout the call, but may report a state that the message has just left. After an error it returns no messages.
-// For an engine from another module, the error matches [errors.ErrUnsupported].
-func (o *Outbox) FindKey(ctx context.Context, key string, limit int) (list []KeyMessage, total int, err error) {
-	if limit < 0 {
-		return nil, 0, fmt.Errorf("find: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0, or 0 for all", limit)})
-	}
-	search, err := o.search("find", key)
-	if err != nil {
-		return nil, 0, err
-	}
-	rows, total, err := search.Find(ctx, limit)
-	for i := range rows {
-		frozen.DecodeStanding(&rows[i].Standing)
-		list = append(list, KeyMessage{ID: rows[i].ID, Standing: rows[i].Standing, Erased: rows[i].Erased})
-	}
-	return list, total, o.wrap("find", err)
-}
-
-func (o *Outbox) search(op, key string) (*sqlkey.Search, error) {
-	search, ok := sqlkey.New(o.engine(), o.db, key)
-	if !ok {
-		return nil, o.wrap(op+" by key", engine.ErrOutside)
-	}
-	return search, nil
-}
-
-// FindExpired lists the ids of the expired messages that match f, in the order in which they expired. It ignores
-// f.States, and the zero Filter selects all. The list holds the last limit ids (0 means all), and total counts
-// them all. [Outbox.Find] describes each. Like a replay, it skips messages that are recovered or erased.
-//
-// It reads all done messages between f.Since and f.Until, without their payloads, in short transactions. After an
-// error it returns no ids. For an engine from another module, the error matches [errors.ErrUnsupported].
-func (o *Outbox) FindExpired(ctx context.Context, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
-	return o.findUnsent(ctx, Expired, f, limit)
-}
-
-// FindDiscarded is like [Outbox.FindExpired] for discarded messages, which include the expired ones.
-// It lists what a replay of the state [Discarded] would recover.
-func (o *Outbox) FindDiscarded(ctx context.Context, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
-	return o.findUnsent(ctx, Discarded, f, limit)
-}
-
-func (o *Outbox) findUnsent(ctx context.Context, state string, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
-	f.States = []string{state}
-	d, err := f.forReplay()
-	source := o.source()
-	switch {
-	case err != nil:
-		return nil, 0, fmt.Errorf("find: %w", err)
-	case limit < 0:
-		return nil, 0, fmt.Errorf("find: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0, or 0 for all", limit)})
-	case !source.Full():
-		return nil, 0, o.wrap("find "+state+" messages", engine.ErrOutside)
-	}
-	q := selection.Request{Filter: d}
-	err = source.Begin(ctx, &q)
-	if err == nil {
-		err = source.WalkDone(ctx, q, func(r *selection.Row) bool {
-			total++
-			ids = append(ids, r.ID)
-			if limit > 0 && len(ids) > limit {
-				ids = ids[1:]
-			}
-			return true
-		})
-	}
-	if err != nil {
-		return nil, 0, o.wrap("find", err)
-	}
-	return ids, total, nil
 }

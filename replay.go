@@ -53,7 +53,7 @@ func (opts ReplayOptions) forRun() selection.Options {
 	return selection.Options{Limit: opts.Limit, Rate: opts.Rate, DryRun: opts.DryRun, Progress: opts.Progress}
 }
 
-// ReplayError reports a replay that stopped early.
+// ReplayError reports a replay that stopped early. After a dry run or a selection, nothing was replayed, and Resume is the start.
 type ReplayError struct {
 	// Replayed is the number of messages replayed before the error.
 	Replayed int

@@ -117,6 +117,9 @@ type Cursor struct {
 	From, Until int64
 	// Begun is just after the time of the first call. Ids settled since then are skipped.
 	Begun int64
+	// Edge, if not 0, ends the search before Until, which still decides what an id's newest row is.
+	// Only built-in engines get one.
+	Edge int64
 }
 
 // FirstCursor returns a cursor before the first done row within the filter's time

@@ -45,6 +45,24 @@ type Standing struct {
 	Recovered bool
 	// Loss is like [Parked.Loss]. It stays set after a discard.
 	Loss bool
+	// CreatedAt is the time of the insert in UTC, by the database's clock. An engine from another module may leave it zero.
+	CreatedAt time.Time
+}
+
+// ChangedAt returns when the message became ready, was parked, last failed or was done. It is zero if CreatedAt is.
+func (s Standing) ChangedAt() time.Time {
+	if s.CreatedAt.IsZero() {
+		return time.Time{}
+	}
+	return s.CreatedAt.Add(s.Age - s.Since)
+}
+
+// DueAt returns when the message is due. It is zero if the message has no due time, or if CreatedAt is zero.
+func (s Standing) DueAt() time.Time {
+	if s.CreatedAt.IsZero() || !s.DueIn.Valid || s.Loss {
+		return time.Time{}
+	}
+	return s.CreatedAt.Add(s.Age).Add(s.DueIn.V)
 }
 
 // LaneState is a lane as an operator sees it.

@@ -106,7 +106,7 @@ func (s *store) replay() *sqlstore.Replay {
 		Filters: s.filters(), Read: readCommitted, InTx: inTx, Clock: clockSQL, Micros: sqlstore.Micros,
 		Page: func(ctx context.Context, tx *sql.Tx, f *sqlstore.Where, at dialect.Cursor, limit int) ([]sqlstore.Done, error) {
 			return sqlstore.Query(ctx, tx, sqlstore.DoneColumns,
-				s.sql.chooseReplay.With(f), f.Between([]any{at.DoneAt, at.DoneAt, at.Pos, at.Until, at.Until, at.Begun}, limit)...)
+				s.sql.chooseReplay.With(f), f.Between([]any{at.DoneAt, at.DoneAt, at.Pos, sqlstore.ReplayEnd(at), at.Until, at.Begun}, limit)...)
 		},
 		Copy: func(ctx context.Context, tx *sql.Tx, rows []sqlstore.Done) error {
 			list := make([][2]int64, len(rows))

@@ -981,16 +981,19 @@ GROUP BY w.topic`
 const viewMessageSQL = `
 -- Looks the id up in all three tables.
 SELECT 'ready', lane, seq, topic, {key}, type, 0, replay, '',
-    TIMESTAMPDIFF(MICROSECOND, created_at, UTC_TIMESTAMP(6)), TIMESTAMPDIFF(MICROSECOND, ready_at, UTC_TIMESTAMP(6)), NULL
+    TIMESTAMPDIFF(MICROSECOND, created_at, UTC_TIMESTAMP(6)), TIMESTAMPDIFF(MICROSECOND, ready_at, UTC_TIMESTAMP(6)), NULL,
+    TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, created_at)
 FROM {ready} FORCE INDEX ({name:id}) WHERE id = ?
 UNION ALL
 SELECT state, lane, COALESCE(seq, 0), topic, {key}, type, attempts, replay, COALESCE(reason, ''),
     TIMESTAMPDIFF(MICROSECOND, created_at, UTC_TIMESTAMP(6)), TIMESTAMPDIFF(MICROSECOND, parked_at, UTC_TIMESTAMP(6)),
-    TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), available_at)
+    TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), available_at),
+    TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, created_at)
 FROM {parked} FORCE INDEX ({name:parked_id}) WHERE id = ?
 UNION ALL
 SELECT outcome, lane, COALESCE(seq, 0), topic, {key}, type, attempts, replay, COALESCE(reason, ''),
-    TIMESTAMPDIFF(MICROSECOND, created_at, UTC_TIMESTAMP(6)), TIMESTAMPDIFF(MICROSECOND, done_at, UTC_TIMESTAMP(6)), NULL
+    TIMESTAMPDIFF(MICROSECOND, created_at, UTC_TIMESTAMP(6)), TIMESTAMPDIFF(MICROSECOND, done_at, UTC_TIMESTAMP(6)), NULL,
+    TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, created_at)
 FROM {done} FORCE INDEX ({name:done_id}) WHERE id = ?`
 
 const selectContent = `

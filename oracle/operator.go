@@ -112,7 +112,7 @@ func (s *store) replay() *sqlstore.Replay {
 		Filters: s.filters(), Read: read, InTx: s.inTx, Clock: s.sql.clock, Micros: micros,
 		Page: func(ctx context.Context, tx *sql.Tx, f *sqlstore.Where, at dialect.Cursor, limit int) ([]sqlstore.Done, error) {
 			return sqlstore.Query(ctx, tx, sqlstore.DoneColumns,
-				s.sql.chooseReplay.with(f), f.Between([]any{at.DoneAt, at.DoneAt, at.Pos, at.Until}, at.Until, at.Begun, limit)...)
+				s.sql.chooseReplay.with(f), f.Between([]any{at.DoneAt, at.DoneAt, at.Pos, sqlstore.ReplayEnd(at)}, at.Until, at.Begun, limit)...)
 		},
 		Copy: func(ctx context.Context, tx *sql.Tx, rows []sqlstore.Done) error {
 			return s.otherKey(array(ctx, tx, s.sql.replay, sqlstore.Positions(rows)))

@@ -808,16 +808,19 @@ SELECT w.topic, 'retry', {micros ` + now + ` - w.since} FROM (
 // viewMessageSQL uses the three indexes on id.
 const viewMessageSQL = `
 SELECT 'ready', r.lane, r.seq, r.topic, r.key, CASE WHEN r.key_hash IS NULL THEN 0 ELSE 1 END, r.type, 0, r.replay, CAST(NULL AS RAW(2000)),
-  {micros ` + now + ` - r.created_at}, {micros ` + now + ` - r.ready_at}, CAST(NULL AS NUMBER)
+  {micros ` + now + ` - r.created_at}, {micros ` + now + ` - r.ready_at}, CAST(NULL AS NUMBER),
+  {micros r.created_at - ` + epoch + `}
 FROM {ready} r WHERE r.id = ?
 UNION ALL
 SELECT CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END,
   p.lane, NVL(p.seq, 0), p.topic, p.key, CASE WHEN p.key_hash IS NULL THEN 0 ELSE 1 END, p.type, p.attempts, p.replay, p.reason,
-  {micros ` + now + ` - p.created_at}, {micros ` + now + ` - p.parked_at}, {micros p.available_at - ` + now + `}
+  {micros ` + now + ` - p.created_at}, {micros ` + now + ` - p.parked_at}, {micros p.available_at - ` + now + `},
+  {micros p.created_at - ` + epoch + `}
 FROM {parked} p WHERE p.id = ?
 UNION ALL
 SELECT d.outcome, d.lane, NVL(d.seq, 0), d.topic, d.key, CASE WHEN d.key_hash IS NULL THEN 0 ELSE 1 END, d.type, d.attempts, d.replay, d.reason,
-  {micros ` + now + ` - d.created_at}, {micros ` + now + ` - d.done_at}, CAST(NULL AS NUMBER)
+  {micros ` + now + ` - d.created_at}, {micros ` + now + ` - d.done_at}, CAST(NULL AS NUMBER),
+  {micros d.created_at - ` + epoch + `}
 FROM {done} d WHERE d.id = ?`
 
 // ViewContent's statements combine a list of columns with a row, found by an index on id.

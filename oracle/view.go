@@ -45,6 +45,7 @@ func (s *store) ViewMessage(ctx context.Context, db dialect.DB, id [16]byte) ([]
 			sqlstore.Duration(&m.Age),
 			sqlstore.Duration(&m.Since),
 			sqlstore.NullDuration(&m.DueIn),
+			sqlstore.Time(&m.CreatedAt),
 		}
 	}, s.sql.viewMessage, id[:], id[:], id[:])
 }

@@ -133,7 +133,7 @@ func (s *store) replayOnCitus(ctx context.Context, db dialect.DB, v *variant, f 
 	if err != nil {
 		return batch, err
 	}
-	n, err := exec(ctx, s.on(db), v.extra.citusReplay.Numbered(f, "$", 5), replayArgs(f, from, limit)...)
+	n, err := exec(ctx, s.on(db), v.extra.citusReplay.Numbered(f, "$", 6), replayArgs(f, from, limit)...)
 	batch.messages = int(n)
 	return batch, err
 }

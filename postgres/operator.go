@@ -174,10 +174,10 @@ func (s *store) replay(ctx context.Context, db dialect.DB, filter dialect.Filter
 
 func (s *store) replayBatch(ctx context.Context, db dialect.DB, statement sqlstore.Filtered, f *sqlstore.Where, from dialect.Cursor, limit int) (b replayed, err error) {
 	into := []any{&b.messages, &b.read, &b.last.DoneAt, &b.last.Pos}
-	_, err = query1(ctx, s.on(db), into, statement.Numbered(f, "$", 5), replayArgs(f, from, limit)...)
+	_, err = query1(ctx, s.on(db), into, statement.Numbered(f, "$", 6), replayArgs(f, from, limit)...)
 	return b, err
 }
 
 func replayArgs(f *sqlstore.Where, from dialect.Cursor, limit int) []any {
-	return f.After(from.DoneAt, from.Pos, from.Until, limit, from.Begun)
+	return f.After(from.DoneAt, from.Pos, from.Until, limit, from.Begun, sqlstore.ReplayEnd(from))
 }

@@ -785,10 +785,10 @@ WITH gone AS (
     FROM gone ORDER BY seq` + endCopySQL
 
 // chosenToReplay selects the done rows d for a replay. $1 and $2 are the cursor, $3 is the
-// end of the window, and $5 is when the replay began.
+// end of the replay's range, $5 is when the replay began, and $6 ends this search.
 const chosenToReplay = `
     WHERE (d.done_at, d.pos) > (timestamptz 'epoch' + $1::bigint * interval '1 microsecond', $2::bigint)
-      AND d.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'{filter}
+      AND d.done_at < timestamptz 'epoch' + $6::bigint * interval '1 microsecond'{filter}
       -- Take only an id's newest row, so that it is replayed once. Skip an id that was done
       -- again since the replay began.
       AND NOT EXISTS (
@@ -1048,18 +1048,21 @@ const viewMessageSQL = `
 -- By the three indexes on id.
 SELECT 'ready', lane, seq, topic, key, type, 0, replay, '',
     (extract(epoch FROM statement_timestamp() - created_at) * 1000000)::bigint,
-    (extract(epoch FROM statement_timestamp() - ready_at) * 1000000)::bigint, NULL::bigint
+    (extract(epoch FROM statement_timestamp() - ready_at) * 1000000)::bigint, NULL::bigint,
+    (extract(epoch FROM created_at) * 1000000)::bigint
 FROM {ready} WHERE id = $1::uuid
 UNION ALL
 SELECT state, lane, coalesce(seq, 0), topic, key, type, attempts, replay, coalesce(reason, ''),
     (extract(epoch FROM statement_timestamp() - created_at) * 1000000)::bigint,
     (extract(epoch FROM statement_timestamp() - parked_at) * 1000000)::bigint,
-    (extract(epoch FROM available_at - statement_timestamp()) * 1000000)::bigint
+    (extract(epoch FROM available_at - statement_timestamp()) * 1000000)::bigint,
+    (extract(epoch FROM created_at) * 1000000)::bigint
 FROM {parked} WHERE id = $1::uuid
 UNION ALL
 SELECT outcome, lane, coalesce(seq, 0), topic, key, type, attempts, replay, coalesce(reason, ''),
     (extract(epoch FROM statement_timestamp() - created_at) * 1000000)::bigint,
-    (extract(epoch FROM statement_timestamp() - done_at) * 1000000)::bigint, NULL::bigint
+    (extract(epoch FROM statement_timestamp() - done_at) * 1000000)::bigint, NULL::bigint,
+    (extract(epoch FROM created_at) * 1000000)::bigint
 FROM {done} WHERE id = $1::uuid`
 
 const viewContentSQL = `

@@ -205,7 +205,7 @@ func (s *store) chooseReplay(ctx context.Context, db dialect.DB, filter dialect.
 	if len(filter.IDs) > 0 {
 		choose = s.sql.selectDoneOfIDs
 	}
-	args := append([]any{at.DoneAt, at.Pos, at.Until, at.Begun}, where.args...)
+	args := append([]any{at.DoneAt, at.Pos, at.Until, at.Begun, sqlstore.ReplayEnd(at)}, where.args...)
 	page, err := sqlstore.Query(ctx, db, sqlstore.DoneColumns, choose+where.text+selectDoneOrderSQL, append(args, limit)...)
 	if err != nil {
 		return nil, nil, err

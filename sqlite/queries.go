@@ -579,11 +579,11 @@ const nowSQL = `SELECT ` + now
 // since the replay began does not count.
 const selectDoneOfIDsSQL = `
 SELECT done_at, pos, ` + doneWaits + ` FROM {done} AS d
-WHERE (+done_at, +pos) > (?1, ?2) AND +done_at < ?3 AND ` + newestDone
+WHERE (+done_at, +pos) > (?1, ?2) AND +done_at < ?5 AND ` + newestDone
 
 const selectDoneSQL = `
 SELECT done_at, pos, ` + doneWaits + ` FROM {done} AS d
-WHERE (done_at, pos) > (?1, ?2) AND done_at < ?3 AND ` + newestDone
+WHERE (done_at, pos) > (?1, ?2) AND done_at < ?5 AND ` + newestDone
 
 const doneWaits = `EXISTS (SELECT 1 FROM {ready} AS r WHERE r.id = d.id) OR EXISTS (SELECT 1 FROM {parked} AS p WHERE p.id = d.id)`
 
@@ -758,13 +758,13 @@ GROUP BY topic, state`
 
 // viewMessageSQL uses the three indexes on id.
 const viewMessageSQL = `
-SELECT 'ready', lane, seq, topic, key, type, 0, replay, '', ` + once + ` - created_at, ` + once + ` - ready_at, NULL
+SELECT 'ready', lane, seq, topic, key, type, 0, replay, '', ` + once + ` - created_at, ` + once + ` - ready_at, NULL, created_at
 FROM {ready} WHERE id = ?1
 UNION ALL
-SELECT state, lane, ifnull(seq, 0), topic, key, type, attempts, replay, ifnull(reason, ''), ` + once + ` - created_at, ` + once + ` - parked_at, available_at - ` + once + `
+SELECT state, lane, ifnull(seq, 0), topic, key, type, attempts, replay, ifnull(reason, ''), ` + once + ` - created_at, ` + once + ` - parked_at, available_at - ` + once + `, created_at
 FROM {parked} WHERE id = ?1
 UNION ALL
-SELECT outcome, lane, ifnull(seq, 0), topic, key, type, attempts, replay, ifnull(reason, ''), ` + once + ` - created_at, ` + once + ` - done_at, NULL
+SELECT outcome, lane, ifnull(seq, 0), topic, key, type, attempts, replay, ifnull(reason, ''), ` + once + ` - created_at, ` + once + ` - done_at, NULL, created_at
 FROM {done} WHERE id = ?1`
 
 // viewContentSQL uses the same indexes, and reads the payload only if ?2 is true.

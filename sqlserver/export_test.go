@@ -31,7 +31,7 @@ func Statements(s dialect.Store) func(yield func(name, text string) bool) {
 	all.States = append(all.States, dialect.Retry)
 	parked, done := store.filters().Parked(all), store.filters().Done(all)
 	// own maps a statement to the number of its parameters that precede the filter's.
-	own := map[string]int{"parked": 2, "chooseRequeue": 2, "chooseDiscard": 2, "chooseReplay": 5, "findReady": 3}
+	own := map[string]int{"parked": 2, "chooseRequeue": 2, "chooseDiscard": 2, "chooseReplay": 6, "findReady": 3}
 	v := reflect.ValueOf(store.sql)
 	return func(yield func(name, text string) bool) {
 		for i := range v.NumField() {

@@ -108,7 +108,7 @@ func (s *store) replay() *sqlstore.Replay {
 		Filters: s.filters(), Read: read, InTx: inTx, Clock: s.sql.clock, Micros: sqlstore.Micros,
 		Page: func(ctx context.Context, tx *sql.Tx, f *sqlstore.Where, at dialect.Cursor, limit int) ([]sqlstore.Done, error) {
 			return sqlstore.Query(ctx, tx, func(d *sqlstore.Done) []any { return []any{&d.DoneAt, &d.Pos, new([]byte), &d.Skip} },
-				s.sql.chooseReplay.Numbered(f, "@p", 5), f.After(at.DoneAt, at.Pos, at.Until, int64(limit), at.Begun)...)
+				s.sql.chooseReplay.Numbered(f, "@p", 6), f.After(at.DoneAt, at.Pos, at.Until, int64(limit), at.Begun, sqlstore.ReplayEnd(at))...)
 		},
 		Copy: func(ctx context.Context, tx *sql.Tx, rows []sqlstore.Done) error {
 			list := make([]doneEntry, len(rows))

@@ -723,7 +723,7 @@ SELECT TOP (@p4) ` + micros1970(`d.done_at`) + `, d.pos, d.id,
 FROM {done} AS d
 WHERE d.done_at >= ` + since(`@p1`) + `
   AND (d.done_at > ` + since(`@p1`) + ` OR d.pos > @p2)
-  AND d.done_at < ` + since(`@p3`) + `{filter}
+  AND d.done_at < ` + since(`@p6`) + `{filter}
   AND NOT EXISTS (
     SELECT 1 FROM {done} AS n ` + seek("done_id") + `
     WHERE n.id = d.id AND (n.done_at < ` + since(`@p3`) + ` OR n.done_at >= ` + since(`@p5`) + `)
@@ -962,13 +962,16 @@ GROUP BY w.topic, w.state`
 
 var viewMessageSQL = `
 -- By the three indexes on id.
-SELECT 'ready', r.lane, r.seq, r.topic, r.[key], r.type, 0, r.replay, 0x, ` + age(`r.created_at`) + `, ` + age(`r.ready_at`) + `, CAST(NULL AS bigint)
+SELECT 'ready', r.lane, r.seq, r.topic, r.[key], r.type, 0, r.replay, 0x, ` + age(`r.created_at`) + `, ` + age(`r.ready_at`) + `, CAST(NULL AS bigint),
+    ` + micros1970(`r.created_at`) + `
 FROM {ready} AS r ` + seek("id") + ` WHERE r.id = CAST(@p1 AS binary(16))
 UNION ALL
-SELECT p.state, p.lane, COALESCE(p.seq, 0), p.topic, p.[key], p.type, p.attempts, p.replay, COALESCE(p.reason, 0x), ` + age(`p.created_at`) + `, ` + age(`p.parked_at`) + `, DATEDIFF_BIG(microsecond, ` + now + `, p.available_at)
+SELECT p.state, p.lane, COALESCE(p.seq, 0), p.topic, p.[key], p.type, p.attempts, p.replay, COALESCE(p.reason, 0x), ` + age(`p.created_at`) + `, ` + age(`p.parked_at`) + `, DATEDIFF_BIG(microsecond, ` + now + `, p.available_at),
+    ` + micros1970(`p.created_at`) + `
 FROM {parked} AS p ` + seek("parked_id") + ` WHERE p.id = CAST(@p1 AS binary(16))
 UNION ALL
-SELECT d.outcome, d.lane, COALESCE(d.seq, 0), d.topic, d.[key], d.type, d.attempts, d.replay, COALESCE(d.reason, 0x), ` + age(`d.created_at`) + `, ` + age(`d.done_at`) + `, CAST(NULL AS bigint)
+SELECT d.outcome, d.lane, COALESCE(d.seq, 0), d.topic, d.[key], d.type, d.attempts, d.replay, COALESCE(d.reason, 0x), ` + age(`d.created_at`) + `, ` + age(`d.done_at`) + `, CAST(NULL AS bigint),
+    ` + micros1970(`d.created_at`) + `
 FROM {done} AS d ` + seek("done_id") + ` WHERE d.id = CAST(@p1 AS binary(16))`
 
 var viewContentSQL = `

@@ -117,3 +117,13 @@ func TestPartitions(t *testing.T) {
 		})
 	}
 }
+
+func TestFailedDryRunClaimsNoReplay(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 501, "a")
+	s.Deliver()
+	// The second step cannot read its row.
+	execSQL(s, "PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, ') STRICT', ')') WHERE name = 'outbox_done'")
+	execSQL(s, "UPDATE outbox_done SET done_at = pos + (pos = 501) * 0.5")
+	hides(t, s.Says(cli.ExitFailed, "replay --all --dry-run", "501.5"), "replayed", "--resume")
+}

@@ -8,6 +8,7 @@
 //
 //   - source.go reads an outbox in pages, and basic.go does so for an engine from another module. Package sqlrepair has the statements.
 //   - filter.go checks the conditions that a store does not, and list.go lists parked messages by them.
+//   - window.go searches the done table in short statements, and published.go lists a page of it.
 //   - set.go holds the selected messages in order.
 //   - waiting.go selects for a requeue or a discard, and change.go carries it out.
 //   - plan.go is where a replay starts. It decides whether the replay needs a list, which done.go selects.

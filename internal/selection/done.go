@@ -55,9 +55,6 @@ func (s *Source) ForReplay(ctx context.Context, q Request, limit int) (*Set, err
 	})
 }
 
-// windowRows is the most done rows that one read examines.
-const windowRows = 10 * pageRows
-
 // WalkDone passes the rows that q would replay to visit, in the order in which they were done, until visit
 // returns false. The source must be full.
 func (s *Source) WalkDone(ctx context.Context, q Request, visit func(*Row) bool) error {
@@ -85,7 +82,7 @@ func (s *Source) donePages(ctx context.Context, q Request, visit func([]Row) err
 		return visit(page)
 	}
 	if len(q.IDs) == 0 {
-		return stopped(s.windows(ctx, q.Filter.Filter, q.Cursor, each))
+		return stopped(s.windows(ctx, q, each))
 	}
 	rows, err := s.byID(ctx, dialect.DoneTable, q.Filter.Filter, q.IDs)
 	if err != nil {
@@ -93,29 +90,6 @@ func (s *Source) donePages(ctx context.Context, q Request, visit func([]Row) err
 	}
 	start := Row{At: q.Cursor.DoneAt, Pos: q.Cursor.Pos}
 	return stopped(each(slices.DeleteFunc(rows, func(r Row) bool { return compareDone(r, start) <= 0 || r.At >= q.Cursor.Until })))
-}
-
-// windows reads the matching done rows after a cursor, a window of time after the other. So each read is short,
-// even if few rows match.
-func (s *Source) windows(ctx context.Context, f dialect.Filter, at dialect.Cursor, each func([]Row) error) error {
-	for at.DoneAt < at.Until {
-		var edge int64
-		err := s.try(ctx, &s.reads, windowRows, func(n int) (err error) {
-			edge, err = s.tables.DoneEdge(ctx, at, n)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		err = s.pages(ctx, Row{At: at.DoneAt, Pos: at.Pos}, func(last Row, n int) ([]Row, error) {
-			return s.tables.Done(ctx, f, dialect.Cursor{DoneAt: last.At, Pos: last.Pos, Until: edge}, n)
-		}, each)
-		if err != nil {
-			return err
-		}
-		at.DoneAt, at.Pos = edge, 0
-	}
-	return nil
 }
 
 // replayable returns the done rows without those whose message is waiting, has a later row, or was recovered or copied.

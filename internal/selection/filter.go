@@ -18,6 +18,7 @@ type Filter struct {
 type Conditions struct {
 	Error          string
 	ExactError     bool
+	Failed         bool // any last error; only a list of published messages sets it
 	EnqueuedWithin time.Duration
 	EnqueuedSince  time.Time
 	EnqueuedBefore time.Time
@@ -38,6 +39,8 @@ func (f *Filter) spares(r *Row) bool { return r.Loss && len(f.IDs) == 0 && f.Typ
 func (f *Filter) accepts(r *Row, begun int64) bool {
 	age := begun - r.Created
 	switch {
+	case f.Failed && r.Reason == "":
+		return false
 	case f.OlderThan > 0 && age < f.OlderThan.Microseconds():
 		return false
 	case f.EnqueuedWithin > 0 && age >= f.EnqueuedWithin.Microseconds():

@@ -55,7 +55,7 @@ func (s *Source) tallyDone(ctx context.Context, f dialect.Filter, wanted places,
 		if most <= 0 {
 			return errTooMany
 		}
-		err := s.try(ctx, &s.reads, windowRows, func(n int) error {
+		err := s.try(ctx, &s.reads, s.Window, func(n int) error {
 			edge, err := s.tables.DoneEdge(ctx, dialect.Cursor{DoneAt: from, Until: until}, n)
 			if err != nil {
 				return err

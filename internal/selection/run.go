@@ -6,7 +6,6 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/batchsize"
 )
 
 // Options says how to run a replay. The fields are those of outbox.ReplayOptions.
@@ -34,8 +33,16 @@ func (s *Source) storeStep(d Filter, dryRun bool) replayStep {
 	if dryRun {
 		do = s.engine.Store.Replayable
 	}
-	return func(ctx context.Context, at *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
-		return do(ctx, s.db, d.Filter, at, limit)
+	return func(ctx context.Context, at *dialect.Cursor, limit int) (n int, next *dialect.Cursor, err error) {
+		if !s.Full() || len(d.IDs) > 0 {
+			return do(ctx, s.db, d.Filter, at, limit)
+		}
+		rows := max(1, s.Window*s.steps.Of(Step)/Step) // the window shrinks with the steps
+		next, err = s.inWindow(ctx, at, rows, func() (next *dialect.Cursor, err error) {
+			n, next, err = do(ctx, s.db, d.Filter, at, limit)
+			return next, err
+		})
+		return n, next, err
 	}
 }
 
@@ -57,9 +64,9 @@ func (s *Source) run(ctx context.Context, q Request, opts Options, do replayStep
 		}
 		err := r.wait(ctx)
 		if err == nil {
-			err = s.try(ctx, &r.size, n, func(n int) error {
+			err = s.try(ctx, &s.steps, Step, func(most int) error {
 				did, next, err := r.step(ctx, func(ctx context.Context) (int, *dialect.Cursor, error) {
-					return do(ctx, cursor, n)
+					return do(ctx, cursor, min(n, most))
 				})
 				r.done += did
 				if err == nil {
@@ -67,6 +74,9 @@ func (s *Source) run(ctx context.Context, q Request, opts Options, do replayStep
 				}
 				return err
 			})
+		}
+		if err != nil && opts.DryRun { // a replay from a later position would skip what was only counted
+			return 0, &StoppedError{Resume: q.position(q.Cursor), Err: err}
 		}
 		if err != nil {
 			return r.done, &StoppedError{Replayed: r.done, Resume: place, Err: err}
@@ -81,7 +91,6 @@ func (s *Source) run(ctx context.Context, q Request, opts Options, do replayStep
 type pacer struct {
 	limit, rate, done int
 	began             time.Time
-	size              batchsize.Size
 }
 
 // next returns the size of the next step. With a rate, a step holds the messages of a tenth of a second.

@@ -22,13 +22,16 @@ const pageRows = 2000
 
 // A Source is an outbox, for the length of one command.
 type Source struct {
+	// Window is the most done rows that one statement searches. Tests make it smaller.
+	Window int
+
 	engine *engine.Engine
 	db     dialect.DB
 	lanes  int
 	tables *sqlrepair.Tables // nil for an engine from another module
 	lister lister
 
-	reads, lookups, writes batchsize.Size
+	reads, lookups, writes, steps batchsize.Size
 }
 
 // A lister reads waiting messages; see [sqlrepair.Tables].
@@ -41,7 +44,7 @@ type lister interface {
 
 // New returns a source. It does no I/O.
 func New(e *engine.Engine, db dialect.DB, lanes int) *Source {
-	s := &Source{engine: e, db: db, lanes: lanes, lister: basic{e, db, lanes}}
+	s := &Source{Window: windowRows, engine: e, db: db, lanes: lanes, lister: basic{e, db, lanes}}
 	if e.Has.Builtin {
 		s.tables = sqlrepair.New(e.SQL(), db)
 		s.lister = s.tables

@@ -68,7 +68,7 @@ func ReasonColumns(r *dialect.ParkedReason) []any {
 func StandingColumns(m *dialect.Standing) []any {
 	return []any{
 		&m.State, &m.Lane, &m.Seq, &m.Topic, &m.Key, &m.Type, &m.Attempts, &m.Replay, &m.Reason,
-		Duration(&m.Age), Duration(&m.Since), NullDuration(&m.DueIn),
+		Duration(&m.Age), Duration(&m.Since), NullDuration(&m.DueIn), Time(&m.CreatedAt),
 	}
 }
 

@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"time"
@@ -27,6 +28,9 @@ func ReplayStart(filter dialect.Filter, cursor *dialect.Cursor, micros func(time
 	err := clock(&now)
 	return dialect.FirstCursor(filter, now, micros), err
 }
+
+// ReplayEnd returns the time before which a page of a replay ends.
+func ReplayEnd(at dialect.Cursor) int64 { return cmp.Or(at.Edge, at.Until) }
 
 // ReplayPage processes a page of done rows; at is the cursor where the page began. It returns the
 // rows to replay and the next cursor, which is nil if the page has fewer than limit rows.

@@ -1116,18 +1116,21 @@ LIMIT $1::bigint
 -- viewMessage --
 SELECT 'ready', lane, seq, topic, key, type, 0, replay, '',
     (extract(epoch FROM statement_timestamp() - created_at) * 1000000)::bigint,
-    (extract(epoch FROM statement_timestamp() - ready_at) * 1000000)::bigint, NULL::bigint
+    (extract(epoch FROM statement_timestamp() - ready_at) * 1000000)::bigint, NULL::bigint,
+    (extract(epoch FROM created_at) * 1000000)::bigint
 FROM "Odd ""x"""."order" WHERE id = $1::uuid
 UNION ALL
 SELECT state, lane, coalesce(seq, 0), topic, key, type, attempts, replay, coalesce(reason, ''),
     (extract(epoch FROM statement_timestamp() - created_at) * 1000000)::bigint,
     (extract(epoch FROM statement_timestamp() - parked_at) * 1000000)::bigint,
-    (extract(epoch FROM available_at - statement_timestamp()) * 1000000)::bigint
+    (extract(epoch FROM available_at - statement_timestamp()) * 1000000)::bigint,
+    (extract(epoch FROM created_at) * 1000000)::bigint
 FROM "Odd ""x"""."order_parked" WHERE id = $1::uuid
 UNION ALL
 SELECT outcome, lane, coalesce(seq, 0), topic, key, type, attempts, replay, coalesce(reason, ''),
     (extract(epoch FROM statement_timestamp() - created_at) * 1000000)::bigint,
-    (extract(epoch FROM statement_timestamp() - done_at) * 1000000)::bigint, NULL::bigint
+    (extract(epoch FROM statement_timestamp() - done_at) * 1000000)::bigint, NULL::bigint,
+    (extract(epoch FROM created_at) * 1000000)::bigint
 FROM "Odd ""x"""."order_done" WHERE id = $1::uuid
 
 -- indexOrder --
@@ -1639,15 +1642,15 @@ WITH batch AS MATERIALIZED (
     SELECT d.done_at, d.pos, d.lane, d.id, d.topic, d.key, d.key_hash, d.type, d.content_type, d.payload, d.headers, d.created_at, d.revision
     FROM "Odd ""x"""."order_done" AS d
     WHERE (d.done_at, d.pos) > (timestamptz 'epoch' + $1::bigint * interval '1 microsecond', $2::bigint)
-      AND d.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'
-      AND d.id = ANY ($6::text[]::uuid[])
-      AND d.lane = $7::int
-      AND d.key_hash = $8::bigint
-      AND d.key = $9::text
-      AND d.topic = $10::text
-      AND d.type = $11::text
-      AND d.outcome = $12::text
-      AND headers <> $13::text
+      AND d.done_at < timestamptz 'epoch' + $6::bigint * interval '1 microsecond'
+      AND d.id = ANY ($7::text[]::uuid[])
+      AND d.lane = $8::int
+      AND d.key_hash = $9::bigint
+      AND d.key = $10::text
+      AND d.topic = $11::text
+      AND d.type = $12::text
+      AND d.outcome = $13::text
+      AND headers <> $14::text
       AND NOT EXISTS (
         SELECT FROM "Odd ""x"""."order_done" AS n
         WHERE n.id = d.id AND (n.done_at, n.pos) > (d.done_at, d.pos)
@@ -1679,15 +1682,15 @@ WITH batch AS MATERIALIZED (
         AND NOT EXISTS (SELECT FROM "Odd ""x"""."order_parked" AS p WHERE p.id = d.id) AS free
     FROM "Odd ""x"""."order_done" AS d
     WHERE (d.done_at, d.pos) > (timestamptz 'epoch' + $1::bigint * interval '1 microsecond', $2::bigint)
-      AND d.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'
-      AND d.id = ANY ($6::text[]::uuid[])
-      AND d.lane = $7::int
-      AND d.key_hash = $8::bigint
-      AND d.key = $9::text
-      AND d.topic = $10::text
-      AND d.type = $11::text
-      AND d.outcome = $12::text
-      AND headers <> $13::text
+      AND d.done_at < timestamptz 'epoch' + $6::bigint * interval '1 microsecond'
+      AND d.id = ANY ($7::text[]::uuid[])
+      AND d.lane = $8::int
+      AND d.key_hash = $9::bigint
+      AND d.key = $10::text
+      AND d.topic = $11::text
+      AND d.type = $12::text
+      AND d.outcome = $13::text
+      AND headers <> $14::text
       AND NOT EXISTS (
         SELECT FROM "Odd ""x"""."order_done" AS n
         WHERE n.id = d.id AND (n.done_at, n.pos) > (d.done_at, d.pos)

@@ -722,12 +722,12 @@ SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000);
 
 -- selectDoneOfIDs
 SELECT done_at, pos, EXISTS (SELECT 1 FROM "order ""x""" AS r WHERE r.id = d.id) OR EXISTS (SELECT 1 FROM "order ""x""_parked" AS p WHERE p.id = d.id) FROM "order ""x""_done" AS d
-WHERE (+done_at, +pos) > (?1, ?2) AND +done_at < ?3 AND NOT EXISTS (
+WHERE (+done_at, +pos) > (?1, ?2) AND +done_at < ?5 AND NOT EXISTS (
   SELECT 1 FROM "order ""x""_done" AS n WHERE n.id = d.id AND (+n.done_at, +n.pos) > (d.done_at, d.pos) AND (+n.done_at < ?3 OR +n.done_at >= ?4));
 
 -- selectDone
 SELECT done_at, pos, EXISTS (SELECT 1 FROM "order ""x""" AS r WHERE r.id = d.id) OR EXISTS (SELECT 1 FROM "order ""x""_parked" AS p WHERE p.id = d.id) FROM "order ""x""_done" AS d
-WHERE (done_at, pos) > (?1, ?2) AND done_at < ?3 AND NOT EXISTS (
+WHERE (done_at, pos) > (?1, ?2) AND done_at < ?5 AND NOT EXISTS (
   SELECT 1 FROM "order ""x""_done" AS n WHERE n.id = d.id AND (+n.done_at, +n.pos) > (d.done_at, d.pos) AND (+n.done_at < ?3 OR +n.done_at >= ?4));
 
 -- replay
@@ -842,13 +842,13 @@ FROM "order ""x""_done" ORDER BY done_at DESC, pos DESC LIMIT ?1;
 SELECT state, topic, ifnull(reason, '') FROM "order ""x""_parked" ORDER BY pos DESC LIMIT ?1;
 
 -- viewMessage
-SELECT 'ready', lane, seq, topic, key, type, 0, replay, '', (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - created_at, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - ready_at, NULL
+SELECT 'ready', lane, seq, topic, key, type, 0, replay, '', (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - created_at, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - ready_at, NULL, created_at
 FROM "order ""x""" WHERE id = ?1
 UNION ALL
-SELECT state, lane, ifnull(seq, 0), topic, key, type, attempts, replay, ifnull(reason, ''), (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - created_at, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - parked_at, available_at - (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000))
+SELECT state, lane, ifnull(seq, 0), topic, key, type, attempts, replay, ifnull(reason, ''), (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - created_at, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - parked_at, available_at - (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)), created_at
 FROM "order ""x""_parked" WHERE id = ?1
 UNION ALL
-SELECT outcome, lane, ifnull(seq, 0), topic, key, type, attempts, replay, ifnull(reason, ''), (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - created_at, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - done_at, NULL
+SELECT outcome, lane, ifnull(seq, 0), topic, key, type, attempts, replay, ifnull(reason, ''), (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - created_at, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - done_at, NULL, created_at
 FROM "order ""x""_done" WHERE id = ?1;
 
 -- viewContent

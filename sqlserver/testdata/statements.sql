@@ -1180,13 +1180,16 @@ ORDER BY p.pos DESC
 
 -- viewMessage --
 -- By the three indexes on id.
-SELECT 'ready', r.lane, r.seq, r.topic, r.[key], r.type, 0, r.replay, 0x, DATEDIFF_BIG(microsecond, r.created_at, CAST(SYSUTCDATETIME() AS datetime2(6))), DATEDIFF_BIG(microsecond, r.ready_at, CAST(SYSUTCDATETIME() AS datetime2(6))), CAST(NULL AS bigint)
+SELECT 'ready', r.lane, r.seq, r.topic, r.[key], r.type, 0, r.replay, 0x, DATEDIFF_BIG(microsecond, r.created_at, CAST(SYSUTCDATETIME() AS datetime2(6))), DATEDIFF_BIG(microsecond, r.ready_at, CAST(SYSUTCDATETIME() AS datetime2(6))), CAST(NULL AS bigint),
+    DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), r.created_at)
 FROM [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX ([]]]]; -- '_id])) WHERE r.id = CAST(@p1 AS binary(16))
 UNION ALL
-SELECT p.state, p.lane, COALESCE(p.seq, 0), p.topic, p.[key], p.type, p.attempts, p.replay, COALESCE(p.reason, 0x), DATEDIFF_BIG(microsecond, p.created_at, CAST(SYSUTCDATETIME() AS datetime2(6))), DATEDIFF_BIG(microsecond, p.parked_at, CAST(SYSUTCDATETIME() AS datetime2(6))), DATEDIFF_BIG(microsecond, CAST(SYSUTCDATETIME() AS datetime2(6)), p.available_at)
+SELECT p.state, p.lane, COALESCE(p.seq, 0), p.topic, p.[key], p.type, p.attempts, p.replay, COALESCE(p.reason, 0x), DATEDIFF_BIG(microsecond, p.created_at, CAST(SYSUTCDATETIME() AS datetime2(6))), DATEDIFF_BIG(microsecond, p.parked_at, CAST(SYSUTCDATETIME() AS datetime2(6))), DATEDIFF_BIG(microsecond, CAST(SYSUTCDATETIME() AS datetime2(6)), p.available_at),
+    DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.created_at)
 FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_id])) WHERE p.id = CAST(@p1 AS binary(16))
 UNION ALL
-SELECT d.outcome, d.lane, COALESCE(d.seq, 0), d.topic, d.[key], d.type, d.attempts, d.replay, COALESCE(d.reason, 0x), DATEDIFF_BIG(microsecond, d.created_at, CAST(SYSUTCDATETIME() AS datetime2(6))), DATEDIFF_BIG(microsecond, d.done_at, CAST(SYSUTCDATETIME() AS datetime2(6))), CAST(NULL AS bigint)
+SELECT d.outcome, d.lane, COALESCE(d.seq, 0), d.topic, d.[key], d.type, d.attempts, d.replay, COALESCE(d.reason, 0x), DATEDIFF_BIG(microsecond, d.created_at, CAST(SYSUTCDATETIME() AS datetime2(6))), DATEDIFF_BIG(microsecond, d.done_at, CAST(SYSUTCDATETIME() AS datetime2(6))), CAST(NULL AS bigint),
+    DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.created_at)
 FROM [a]]b[].[]]]]; -- '_done] AS d WITH (FORCESEEK, INDEX ([]]]]; -- '_done_id])) WHERE d.id = CAST(@p1 AS binary(16))
 
 -- renewReport --
@@ -1590,13 +1593,13 @@ SELECT TOP (@p4) DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetim
 FROM [a]]b[].[]]]]; -- '_done] AS d
 WHERE d.done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6))
   AND (d.done_at > CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) OR d.pos > @p2)
-  AND d.done_at < CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6))
-      AND d.id IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(@p6) WITH (id varchar(32) '$.i') AS i)
-      AND d.lane = @p7
-      AND d.key_hash = @p8
-      AND d.[key] = @p9 AND DATALENGTH(d.[key]) = DATALENGTH(@p9)
-      AND d.topic = @p10 AND DATALENGTH(d.topic) = DATALENGTH(@p10)
-      AND d.type = @p11 AND DATALENGTH(d.type) = DATALENGTH(@p11)
+  AND d.done_at < CAST(DATEADD(microsecond, CAST(@p6 % 1000000 AS int), DATEADD(second, CAST(@p6 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p6 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6))
+      AND d.id IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(@p7) WITH (id varchar(32) '$.i') AS i)
+      AND d.lane = @p8
+      AND d.key_hash = @p9
+      AND d.[key] = @p10 AND DATALENGTH(d.[key]) = DATALENGTH(@p10)
+      AND d.topic = @p11 AND DATALENGTH(d.topic) = DATALENGTH(@p11)
+      AND d.type = @p12 AND DATALENGTH(d.type) = DATALENGTH(@p12)
       AND d.outcome = 'published'
       AND headers <> 0x657261736564
   AND NOT EXISTS (

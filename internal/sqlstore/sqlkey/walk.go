@@ -213,6 +213,7 @@ func (s *Search) rows(ctx context.Context, tx *sql.Tx, table dialect.Table, wher
 		r.Seq, r.Topic, r.Type, r.Reason = seq.Int64, string(topic), string(kind), string(reason)
 		r.Key = sql.Null[string]{V: s.key, Valid: true}
 		r.Age, r.Since = time.Duration(now-r.created)*time.Microsecond, time.Duration(now-r.at)*time.Microsecond
+		r.CreatedAt = time.UnixMicro(r.created).UTC()
 		if due.Valid {
 			r.DueIn = sql.Null[time.Duration]{V: time.Duration(due.Int64-now) * time.Microsecond, Valid: true}
 		}

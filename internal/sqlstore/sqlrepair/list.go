@@ -19,6 +19,7 @@ type Row struct {
 	frozen.Decoded
 	ID           [16]byte
 	Lane, Replay int
+	Attempts     int
 	Seq, Pos     int64
 	Revision     int64
 	Topic, Type  string
@@ -74,6 +75,16 @@ func (t *Tables) Parked(ctx context.Context, f dialect.Filter, after int64, limi
 // Done returns up to limit matching rows between the cursor and its Until, in order.
 func (t *Tables) Done(ctx context.Context, f dialect.Filter, at dialect.Cursor, limit int) ([]Row, error) {
 	rest, b := t.matching(dialect.DoneTable, f)
+	return t.done(ctx, rest, b, at, limit)
+}
+
+// DoneWithReason is like Done for the rows that have a reason. Few do.
+func (t *Tables) DoneWithReason(ctx context.Context, f dialect.Filter, at dialect.Cursor, limit int) ([]Row, error) {
+	rest, b := t.matching(dialect.DoneTable, f)
+	return t.done(ctx, rest+" AND d.reason IS NOT NULL", b, at, limit)
+}
+
+func (t *Tables) done(ctx context.Context, rest string, b *binds, at dialect.Cursor, limit int) ([]Row, error) {
 	rest += " AND done_at >= " + b.time(at.DoneAt) + " AND done_at < " + b.time(at.Until)
 	rest += " AND (done_at > " + b.time(at.DoneAt) + " OR pos > " + b.value(at.Pos) + ") ORDER BY d.done_at, d.pos"
 	return t.list(ctx, dialect.DoneTable, rest, b, limit)
@@ -94,14 +105,15 @@ func (t *Tables) Published(ctx context.Context, within time.Duration, limit int)
 }
 
 // DoneEdge returns the time just after the next n done rows from the cursor's time, or its Until if that is earlier
-// or there are none.
+// or there are fewer.
 func (t *Tables) DoneEdge(ctx context.Context, at dialect.Cursor, n int) (int64, error) {
 	b := t.binds()
 	next := "d.done_at" + t.hinted(dialect.DoneTable, false) + " WHERE done_at >= " + b.time(at.DoneAt) + " ORDER BY d.done_at"
-	query := "SELECT " + t.e.Micros("MAX(n.done_at)") + " FROM (" + fmt.Sprintf(t.e.Limit, next, n) + ") n"
+	query := "SELECT COUNT(*), " + t.e.Micros("MAX(n.done_at)") + " FROM (" + fmt.Sprintf(t.e.Limit, next, n) + ") n"
+	var count int
 	var last sql.NullInt64
-	err := sqlstore.Row(ctx, t.db, t.e.Read, []any{&last}, t.e.Expand(query), b.args...)
-	if !last.Valid {
+	err := sqlstore.Row(ctx, t.db, t.e.Read, []any{&count, &last}, t.e.Expand(query), b.args...)
+	if count < n {
 		return at.Until, err
 	}
 	return min(last.Int64+1, at.Until), err
@@ -169,9 +181,9 @@ func (t *Tables) columns(table dialect.Table) []string {
 	}
 	switch table {
 	case dialect.ParkedTable:
-		return append(all, "t.pos", "t.reason", e.State, e.Micros("t.available_at"), "CASE WHEN "+e.NotErased+" THEN 0 ELSE 1 END")
+		return append(all, "t.pos", "t.attempts", "t.reason", e.State, e.Micros("t.available_at"), "CASE WHEN "+e.NotErased+" THEN 0 ELSE 1 END")
 	case dialect.DoneTable:
-		return append(all, "t.pos", "t.reason", "t.outcome")
+		return append(all, "t.pos", "t.attempts", "t.reason", "t.outcome")
 	default:
 		return all
 	}
@@ -182,7 +194,7 @@ func scan(rows *sql.Rows, columns int) (Row, error) {
 	state := dialect.Ready
 	var id, topic, kind, key, reason []byte
 	var seq, revision, hash, due sql.NullInt64
-	into := []any{&id, &r.Lane, &r.Replay, &seq, &revision, &topic, &kind, &key, &hash, &r.Created, &r.At, &r.Now, &r.Pos, &reason, &state, &due, &r.Erased}
+	into := []any{&id, &r.Lane, &r.Replay, &seq, &revision, &topic, &kind, &key, &hash, &r.Created, &r.At, &r.Now, &r.Pos, &r.Attempts, &reason, &state, &due, &r.Erased}
 	if err := rows.Scan(into[:columns]...); err != nil {
 		return r, err
 	}

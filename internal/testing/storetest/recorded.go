@@ -44,6 +44,7 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(err)
 	f.Is("restored rows", restored, 2)
 
+	rows(tables.DoneWithReason(ctx, dialect.Filter{Outcome: dialect.Published}, all, 9))
 	rows(tables.Head(ctx, lane, 1))
 	_, err = tables.Deadlines(ctx, [][16]byte{delayed.ID})
 	f.OK(err)

@@ -203,8 +203,13 @@ type doneFlags struct {
 
 func (f *doneFlags) flags(fs *flag.FlagSet, done string) {
 	f.filterFlags.flags(fs)
-	fs.Func("since", "messages "+done+" since that `time`: 2h or 2026-01-31T15:04:05Z", f.from.setPast)
-	fs.Func("until", "messages "+done+" until that `time`: 30m or 2026-01-31T15:34:05Z", f.to.setPast)
+	f.times(fs, "messages "+done)
+}
+
+// times defines --since and --until. Each usage begins with subject.
+func (f *doneFlags) times(fs *flag.FlagSet, subject string) {
+	fs.Func("since", subject+" since that `time`: 2h or 2026-01-31T15:04:05Z", f.from.setPast)
+	fs.Func("until", subject+" until that `time`: 30m or 2026-01-31T15:34:05Z", f.to.setPast)
 }
 
 // filter returns the filter, with its ages as of now.

@@ -1,7 +1,6 @@
 package operate
 
 import (
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -19,22 +18,29 @@ import (
 
 // Find is the command outbox find.
 var Find = cli.Command{
-	Name: "find", Summary: "look up messages by id or key, or list expired or discarded ones",
-	Keywords: "search lookup",
+	Name: "find", Summary: "look up messages by id or key, or list published or dropped ones",
+	Keywords: "search lookup history sent delivered handled",
 	Args:     " [ID ...]",
 	Bare:     "id",
 	Help: `
-Prints the state and age of messages, whether they still wait or are done (published,
-discarded or expired). A replayed message has an entry for each time it was done. A
-message that is not found was never committed here, was published without retention,
-or was purged. Payloads are shown only with --payload.
+Prints the state and times of messages, whether they still wait or are done
+(published, discarded or expired). Times are in UTC, by the database's clock. Only a
+message's last error is kept. A replayed message has an entry for each time it was
+done, each with the content of its latest copy. A message that is not found was never
+committed here, was published without retention, or was purged. Payloads are shown
+only with --payload.
 
 With --id, the latest state comes first. With --key, which must match exactly, it
 lists the key's last messages in their order. That reads all parked and done
 messages, in short steps and without a time limit.
 
+With --state published it lists what was published, or handled by a consumer, oldest
+first and a page at a time. Give --since to skip older messages. --failed selects
+those that failed before they succeeded; outbox parked lists those that still fail.
+Erased messages are left out.
+
 With --state expired it lists the messages that expired last, oldest first. That
-reads all done messages in the same way, or those of the time that --since gives.
+reads all done messages in short steps, or those of the time that --since gives.
 Like a replay, it leaves out those that are recovered or erased. --state
 discarded lists the discarded ones too. By id or key, a message that a replay has
 taken back is marked as recovered.
@@ -48,84 +54,61 @@ receivers has sent a report.` + scope.Help,
   outbox find --id 01890a5d-ac96-774b-bcce-b302099a8057
   outbox find 01890a5d-ac96-774b-bcce-b302099a8057 --config shop.yaml
   outbox find --key order-42
+  outbox find --state published --failed --since 12h
+  outbox find --state published --type payment.taken --since 2h --json --payload
   outbox find --state expired --topic login-codes --since 2h`,
 	FlagGroups: []cli.FlagGroup{
-		{Title: "Search flags", Names: "id key state limit"},
-		{Title: "Filter flags", Names: "topic type error exact-error since enqueued-since"},
+		{Title: "Search flags", Names: "id key state limit after"},
+		{Title: "Filter flags", Names: "topic type error exact-error failed since until enqueued-since"},
 	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
-		var f filterFlags
-		var from timeBound
+		var f doneFlags
+		var opts outbox.FindOptions
 		s.ReadFlags(fs)
 		f.ids(fs)
 		key := fs.String("key", "", "the messages of this `key`; '' is the empty key")
-		f.states(fs, "list the messages in this `state`: expired, or discarded, which includes expired", outbox.Expired, outbox.Discarded)
+		f.states(fs, "list the messages in this `state`: published, expired, or discarded, which includes expired", outbox.Published, outbox.Expired, outbox.Discarded)
 		fs.Func("topic", "with --state: messages of this `topic`", notEmpty(&f.Topic))
 		fs.Func("type", "with --state: messages of this `type`", notEmpty(&f.Type))
 		f.incident(fs, "with --state: ")
-		fs.Func("since", "with --state: messages done since that `time`: 2h or 2026-01-31T15:04:05Z", from.setPast)
-		limit := fs.Int("limit", 100, "with --key or --state: list the last `number` of messages per outbox; 0: all")
+		f.times(fs, "with --state: messages done")
+		fs.BoolVar(&opts.Failed, "failed", false, "with --state published: messages that have a last error")
+		fs.StringVar(&opts.After, "after", "", "with --state published: list the page after this `position`, which the previous page printed")
+		fs.IntVar(&opts.Limit, "limit", 100, "with --key or --state: the maximum `number` of messages per outbox; 0: all")
 		payload := payloadFlag(fs)
-		asJSON := fs.Bool("json", false, "print a JSON object: messages, with an entry for each state; with --key or --state also total; for a consumer's ids also consumer, absent")
+		asJSON := fs.Bool("json", false, "print a JSON object: messages, with an entry for each state; with --key or --state also total, but for published ones next_after, which is null on the last page; for a consumer's ids also consumer, absent")
 		return func(ctx context.Context, p *cli.Process) error {
 			byState := len(f.States) > 0
 			byKey := cli.Given(fs, "key")
 			byID := len(f.IDs) > 0
+			published := slices.Contains(f.States, outbox.Published)
+			if err := f.check(opts.Limit); err != nil {
+				return err
+			}
 			switch {
 			case byState && (byKey || byID):
 				return cli.Usagef("state is not for --key or ids: give only one of them")
-			case !byState && cli.Given(fs, "topic", "type", "error", "exact-error", "since", "enqueued-since"):
-				return cli.Usagef("filters by topic, type, error and time are for --state expired or discarded: add it, or see `outbox parked`")
+			case !byState && cli.Given(fs, "topic", "type", "error", "exact-error", "since", "until", "enqueued-since"):
+				return cli.Usagef("filters by topic, type, error and time are for --state published, expired or discarded: add it, or see `outbox parked`")
 			case byKey && byID:
 				return cli.Usagef("give one --key, or ids")
-			case *limit < 0:
-				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
+			case !published && cli.Given(fs, "failed", "after"):
+				return cli.Usagef("failed and after are for --state published: give that state, or see `outbox parked`")
+			case published && len(f.States) > 1:
+				return cli.Usagef("state names published and another one: list one after the other")
+			case published:
+				return s.Run(ctx, p, findPublishedJob(&f, opts, *payload, *asJSON))
 			case byState:
-				return s.Run(ctx, p, findStateJob(f.Filter, from, *limit, *payload, *asJSON))
+				return s.Run(ctx, p, findStateJob(&f, opts.Limit, *payload, *asJSON))
 			case byKey:
-				return s.Run(ctx, p, findKeyJob(*key, *limit, *payload, *asJSON))
+				return s.Run(ctx, p, findKeyJob(*key, opts.Limit, *payload, *asJSON))
 			case !byID:
-				return cli.Usagef("nothing is selected: give --id or --key, or --state expired or discarded")
+				return cli.Usagef("nothing is selected: give --id or --key, or --state published, expired or discarded")
 			}
 			return s.Run(ctx, p, findJob(f.IDs, *payload, *asJSON))
 		}
 	},
-}
-
-type foundMessage struct {
-	ID           string   `json:"id"`
-	State        string   `json:"state"`
-	SinceSeconds float64  `json:"since_seconds"`
-	AgeSeconds   float64  `json:"age_seconds"`
-	Key          *string  `json:"key"`
-	Topic        string   `json:"topic"`
-	Type         string   `json:"type"`
-	Lane         int      `json:"lane"`
-	Seq          int64    `json:"seq"`
-	Attempts     int      `json:"attempts"`
-	Replay       int      `json:"replay"`
-	DueInSeconds *float64 `json:"due_in_seconds"`
-	Reason       string   `json:"reason"`
-	// EarlierFailure is the last error of a message that was eventually published.
-	EarlierFailure string `json:"earlier_failure"`
-	Recovered      bool   `json:"recovered"`
-	Loss           bool   `json:"loss,omitempty"`
-	content
-
-	id       uuid.UUID
-	standing outbox.Standing
-}
-
-// reasonText returns the reason for a table. The marks of a loss and a recovery stand here, because scripts compare the state.
-func (m *foundMessage) reasonText() string {
-	if m.Loss {
-		return lossText(m.Headers)
-	}
-	if m.Recovered {
-		return strings.TrimSpace("(recovered) " + m.Reason)
-	}
-	return m.Reason
 }
 
 // nowhere explains why a message was not found.
@@ -137,15 +120,6 @@ func nowhere(all []scope.Outcome) string {
 		return "is in none of the outboxes searched: look where the moved ones went"
 	}
 	return "is nowhere: it was not enqueued or received here, or is no longer kept"
-}
-
-// listJob returns a job that lists found messages.
-func listJob(payload, asJSON bool) scope.Job {
-	j := scope.Job{AsJSON: asJSON, List: []string{"ID", "STATE", "SINCE", "AGE", "KEY", "TOPIC", "TYPE", "ATTEMPTS", "REPLAY", "DUE IN", "REASON", "HEADERS"}}
-	if payload {
-		j.List = append(j.List, "PAYLOAD")
-	}
-	return j
 }
 
 func findKeyJob(key string, limit int, payload, asJSON bool) scope.Job {
@@ -191,18 +165,16 @@ func lastOf(ctx context.Context, p *cli.Process, o *database.Opened, found []fou
 	return r
 }
 
-func findStateJob(filter outbox.Filter, from timeBound, limit int, payload, asJSON bool) scope.Job {
+func findStateJob(f *doneFlags, limit int, payload, asJSON bool) scope.Job {
 	j := listJob(payload, asJSON)
 	state, find := outbox.Expired, (*outbox.Outbox).FindExpired
-	if slices.Contains(filter.States, outbox.Discarded) {
+	if slices.Contains(f.States, outbox.Discarded) {
 		state, find = outbox.Discarded, (*outbox.Outbox).FindDiscarded
 	}
 	j.Long = true
 	j.End = scope.IfNoRows("no " + state + " message matches")
 	j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
-		f := filter
-		f.Since = from.age()
-		ids, total, err := find(o.Outbox, ctx, f, limit)
+		ids, total, err := find(o.Outbox, ctx, f.filter(), limit)
 		if err != nil {
 			return scope.Reply{}, err
 		}
@@ -220,6 +192,39 @@ func findStateJob(filter outbox.Filter, from timeBound, limit int, payload, asJS
 			}
 		}
 		return lastOf(ctx, p, o, found, total, payload), nil
+	}
+	return j
+}
+
+func findPublishedJob(f *doneFlags, opts outbox.FindOptions, payload, asJSON bool) scope.Job {
+	j := listJob(payload, asJSON)
+	j.Long = true
+	j.End = scope.IfNoRows("no published message matches; they are listed only until they are purged")
+	if opts.After != "" {
+		j.Position = "after"
+	}
+	j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+		list, next, err := o.FindPublished(ctx, f.filter(), opts)
+		if err != nil {
+			return scope.Reply{}, err
+		}
+		found := []foundMessage{}
+		for _, m := range list {
+			c, kept, err := o.Content(ctx, m.ID, payload)
+			if err != nil {
+				return scope.Reply{}, err
+			}
+			if kept {
+				found = append(found, foundOf(m.ID, m.Standing, contentOf(c)))
+			}
+		}
+		result := map[string]any{"messages": found, "next_after": nil}
+		r := scope.Reply{JSON: result, Rows: foundRows(ctx, p, o, found, payload), Weight: len(found)}
+		if next != "" {
+			result["next_after"] = next
+			r.Text = fmt.Sprintf("\nMore: the same with %s--after %s\n", o.Selector(), next)
+		}
+		return r, nil
 	}
 	return j
 }
@@ -272,65 +277,4 @@ func findMessages(ctx context.Context, p *cli.Process, o *database.Opened, ids [
 		r.Rows = append(r.Rows, absentRow(a, payload))
 	}
 	return r, nil
-}
-
-// absentRow returns the row of a [listJob] for a message that a consumer does not hold.
-func absentRow(a statusreport.Absence, payload bool) []string {
-	columns := listJob(payload, false).List
-	row := slices.Repeat([]string{"-"}, len(columns))
-	row[0], row[1], row[slices.Index(columns, "REASON")] = a.ID.String(), a.State, cli.Printable(a.Reason)
-	return row
-}
-
-// foundRows returns the rows of a [listJob].
-func foundRows(ctx context.Context, p *cli.Process, o *database.Opened, found []foundMessage, payload bool) (rows [][]string) {
-	if len(found) == 0 {
-		return nil
-	}
-	outcomes := statusreport.ReadOutcomes(ctx, o.Outbox)
-	short := cli.ClipFor(p.Stdout)
-	for _, m := range found {
-		row := []string{
-			m.ID, outcomes.Word(ctx, m.id, m.State), cli.Age(m.standing.Since), cli.Age(m.standing.Age),
-			short(keyText(m.standing.Key), 40), short(m.Topic, 40), short(m.Type, 40),
-			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn, m.Loss), short(cmp.Or(m.reasonText(), "-"), 80), short(m.headerText(), 80),
-		}
-		if payload {
-			row = append(row, short(m.payloadText(), 80))
-		}
-		rows = append(rows, row)
-	}
-	return rows
-}
-
-// lookUp returns the states of a message, latest first, each with its content.
-func lookUp(ctx context.Context, o *database.Opened, id uuid.UUID, payload bool) ([]foundMessage, error) {
-	places, err := o.Find(ctx, id)
-	if err != nil || len(places) == 0 {
-		return nil, err
-	}
-	c, ok, err := o.Content(ctx, id, payload)
-	if err != nil || !ok { // deleted meanwhile
-		return nil, err
-	}
-	found := make([]foundMessage, len(places))
-	for i, m := range places {
-		found[i] = foundOf(id, m, contentOf(c))
-	}
-	return found, nil
-}
-
-func foundOf(id uuid.UUID, m outbox.Standing, c content) foundMessage {
-	found := foundMessage{
-		ID: id.String(), State: m.State, SinceSeconds: m.Since.Seconds(), AgeSeconds: m.Age.Seconds(), Topic: m.Topic, Type: m.Type,
-		Lane: m.Lane, Seq: m.Seq, Attempts: m.Attempts, Replay: m.Replay, Reason: m.Reason, Recovered: m.Recovered, Loss: m.Loss,
-		Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: c, id: id, standing: m,
-	}
-	if m.State == outbox.Published {
-		found.Reason = ""
-		if !c.Erased {
-			found.EarlierFailure = m.Reason
-		}
-	}
-	return found
 }

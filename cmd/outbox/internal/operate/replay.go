@@ -109,7 +109,7 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 	}
 	reply, err := run(ctx, p, o, f, opts)
 	broken, resumable := errors.AsType[*outbox.ReplayError](err)
-	if !resumable {
+	if !resumable || opts.DryRun {
 		return reply, err
 	}
 	rest := o.Selector()

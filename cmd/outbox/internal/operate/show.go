@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -23,7 +25,8 @@ var Show = cli.Command{
 	Bare:     "id",
 	Help: `
 Prints a message in any state, until it is purged. It exits with 1 if there is no such
-message.` + scope.Help,
+message. Times are in UTC, by the database's clock. Only the last error is kept; the
+log has earlier ones.` + scope.Help,
 	Examples: `
   outbox show 01890a5d-ac96-774b-bcce-b302099a8057 --payload
   outbox show --id 01890a5d-ac96-774b-bcce-b302099a8057 --raw > payload.bin`,
@@ -88,8 +91,8 @@ func showJob(id uuid.UUID, payload, raw, asJSON bool) scope.Job {
 func (m *foundMessage) details(state string) [][]string {
 	rows := [][]string{
 		{"id", m.ID},
-		{"state", state + " for " + cli.Age(m.standing.Since)},
-		{"enqueued", cli.Age(m.standing.Age) + " ago"},
+		{"state", state + " for " + cli.Age(m.standing.Since) + clockText("since", m.ChangedAt)},
+		{"enqueued", cli.Age(m.standing.Age) + " ago" + clockText("at", m.CreatedAt)},
 		{"topic", m.Topic},
 		{"key", keyText(m.standing.Key)},
 		{"type", m.Type},
@@ -98,12 +101,15 @@ func (m *foundMessage) details(state string) [][]string {
 		{"replays", fmt.Sprint(m.Replay)},
 	}
 	if m.standing.DueIn.Valid {
-		rows = append(rows, []string{"due in", dueText(m.standing.DueIn, m.Loss)})
+		rows = append(rows, []string{"due in", dueText(m.standing.DueIn, m.Loss) + clockText("at", m.DueAt)})
 	}
 	for _, row := range [][]string{{"reason", m.reasonText()}, {"earlier failure", m.EarlierFailure}, {"malformed headers", m.RawHeaders}} {
 		if row[1] != "" {
 			rows = append(rows, row)
 		}
+	}
+	if !m.Erased && frozen.KindOf(m.standing.Reason) == frozen.Failed && m.Attempts > 0 {
+		rows = append(rows, []string{"note", "only the last error is kept; search the log for the id"})
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
 		rows = append(rows, []string{"header " + cli.Printable(name), m.Headers[name]})
@@ -116,4 +122,12 @@ func (m *foundMessage) details(state string) [][]string {
 		rows = append(rows, []string{"payload", m.payloadText()})
 	}
 	return rows
+}
+
+// clockText returns the time that follows an age, if it is known.
+func clockText(preposition string, t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return ", " + preposition + " " + timeText(t)
 }

@@ -1,0 +1,141 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/statusreport"
+)
+
+// A foundMessage is one state of a message, as find and show print it.
+type foundMessage struct {
+	ID           string    `json:"id"`
+	State        string    `json:"state"`
+	SinceSeconds float64   `json:"since_seconds"`
+	AgeSeconds   float64   `json:"age_seconds"`
+	Key          *string   `json:"key"`
+	Topic        string    `json:"topic"`
+	Type         string    `json:"type"`
+	Lane         int       `json:"lane"`
+	Seq          int64     `json:"seq"`
+	Attempts     int       `json:"attempts"`
+	Replay       int       `json:"replay"`
+	DueInSeconds *float64  `json:"due_in_seconds"`
+	CreatedAt    time.Time `json:"created_at,omitzero"`
+	ChangedAt    time.Time `json:"changed_at,omitzero"`
+	DueAt        time.Time `json:"due_at,omitzero"`
+	Reason       string    `json:"reason"`
+	// EarlierFailure is the last error of a message that was eventually published.
+	EarlierFailure string `json:"earlier_failure"`
+	Recovered      bool   `json:"recovered"`
+	Loss           bool   `json:"loss,omitempty"`
+	content
+
+	id       uuid.UUID
+	standing outbox.Standing
+}
+
+// reasonText returns the reason for a table. The marks of a loss and a recovery stand here, because scripts compare the state.
+func (m *foundMessage) reasonText() string {
+	if m.Loss {
+		return lossText(m.Headers)
+	}
+	if m.Recovered {
+		return strings.TrimSpace("(recovered) " + m.Reason)
+	}
+	return m.Reason
+}
+
+// listJob returns a job that lists found messages.
+func listJob(payload, asJSON bool) scope.Job {
+	j := scope.Job{AsJSON: asJSON, List: []string{"ID", "STATE", "SINCE", "AGE", "KEY", "TOPIC", "TYPE", "ATTEMPTS", "REPLAY", "DUE IN", "ENQUEUED AT", "CHANGED AT", "REASON", "HEADERS"}}
+	if payload {
+		j.List = append(j.List, "PAYLOAD")
+	}
+	return j
+}
+
+// absentRow returns the row of a [listJob] for a message that a consumer does not hold.
+func absentRow(a statusreport.Absence, payload bool) []string {
+	columns := listJob(payload, false).List
+	row := slices.Repeat([]string{"-"}, len(columns))
+	row[0], row[1], row[slices.Index(columns, "REASON")] = a.ID.String(), a.State, cli.Printable(a.Reason)
+	return row
+}
+
+// foundRows returns the rows of a [listJob].
+func foundRows(ctx context.Context, p *cli.Process, o *database.Opened, found []foundMessage, payload bool) (rows [][]string) {
+	if len(found) == 0 {
+		return nil
+	}
+	outcomes := statusreport.ReadOutcomes(ctx, o.Outbox)
+	short := cli.ClipFor(p.Stdout)
+	for _, m := range found {
+		reason := cmp.Or(m.reasonText(), "-")
+		if m.EarlierFailure != "" {
+			reason = "(earlier failure) " + m.EarlierFailure
+		}
+		row := []string{
+			m.ID, outcomes.Word(ctx, m.id, m.State), cli.Age(m.standing.Since), cli.Age(m.standing.Age),
+			short(keyText(m.standing.Key), 40), short(m.Topic, 40), short(m.Type, 40),
+			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn, m.Loss), timeText(m.CreatedAt), timeText(m.ChangedAt),
+			short(reason, 80), short(m.headerText(), 80),
+		}
+		if payload {
+			row = append(row, short(m.payloadText(), 80))
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// lookUp returns the states of a message, latest first, each with its content.
+func lookUp(ctx context.Context, o *database.Opened, id uuid.UUID, payload bool) ([]foundMessage, error) {
+	places, err := o.Find(ctx, id)
+	if err != nil || len(places) == 0 {
+		return nil, err
+	}
+	c, ok, err := o.Content(ctx, id, payload)
+	if err != nil || !ok { // deleted meanwhile
+		return nil, err
+	}
+	found := make([]foundMessage, len(places))
+	for i, m := range places {
+		found[i] = foundOf(id, m, contentOf(c))
+	}
+	return found, nil
+}
+
+func foundOf(id uuid.UUID, m outbox.Standing, c content) foundMessage {
+	found := foundMessage{
+		ID: id.String(), State: m.State, SinceSeconds: m.Since.Seconds(), AgeSeconds: m.Age.Seconds(), Topic: m.Topic, Type: m.Type,
+		Lane: m.Lane, Seq: m.Seq, Attempts: m.Attempts, Replay: m.Replay, Reason: m.Reason, Recovered: m.Recovered, Loss: m.Loss,
+		CreatedAt: m.CreatedAt, ChangedAt: m.ChangedAt(), DueAt: m.DueAt(),
+		Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: c, id: id, standing: m,
+	}
+	if m.State == outbox.Published {
+		found.Reason = ""
+		if !c.Erased {
+			found.EarlierFailure = m.Reason
+		}
+	}
+	return found
+}
+
+// timeText formats a time for a table. A dash means none.
+func timeText(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.UTC().Format(time.RFC3339)
+}

@@ -1,0 +1,188 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/selection"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
+)
+
+// Standing describes the state of a message, without its content.
+type Standing = dialect.Standing
+
+// Find returns the states of a message, latest first. A replayed message has an entry for each
+// time it was published, and one for its current state. The result is empty if the message was
+// never committed here, was published without retention, or was purged. Find reads by index and
+// takes no locks. If the Store is not a [dialect.Viewer], the error matches
+// [errors.ErrUnsupported].
+func (o *Outbox) Find(ctx context.Context, id uuid.UUID) ([]Standing, error) {
+	list, err := o.engine().Viewer.ViewMessage(ctx, o.db, id)
+	for i := range list {
+		frozen.DecodeStanding(&list[i])
+	}
+	slices.SortStableFunc(list, func(a, b Standing) int { return cmp.Compare(a.Since, b.Since) })
+	return list, o.wrap("find", err)
+}
+
+// KeyMessage is a message of a key, without its content.
+type KeyMessage struct {
+	ID uuid.UUID
+	Standing
+	// Erased reports whether [Outbox.Erase] has removed its content.
+	Erased bool
+}
+
+// FindKey lists the messages of a key in every state, in the key's order. Scheduled messages have no
+// place in that order yet and come last. A replayed message has one more entry for each replay. The list
+// holds the last limit messages (0 means all), and total counts them all.
+//
+// The key must match exactly; the empty string is the empty key. Keys have no index, so FindKey reads the key's lane
+// and all parked and done messages, without their payloads, in short transactions. It finds every message that exists
+// throughout the call, but may report a state that the message has just left. After an error it returns no messages.
+// For an engine from another module, the error matches [errors.ErrUnsupported].
+func (o *Outbox) FindKey(ctx context.Context, key string, limit int) (list []KeyMessage, total int, err error) {
+	if limit < 0 {
+		return nil, 0, fmt.Errorf("find: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0, or 0 for all", limit)})
+	}
+	search, err := o.search("find", key)
+	if err != nil {
+		return nil, 0, err
+	}
+	rows, total, err := search.Find(ctx, limit)
+	for i := range rows {
+		frozen.DecodeStanding(&rows[i].Standing)
+		list = append(list, KeyMessage{ID: rows[i].ID, Standing: rows[i].Standing, Erased: rows[i].Erased})
+	}
+	return list, total, o.wrap("find", err)
+}
+
+func (o *Outbox) search(op, key string) (*sqlkey.Search, error) {
+	search, ok := sqlkey.New(o.engine(), o.db, key)
+	if !ok {
+		return nil, o.wrap(op+" by key", engine.ErrOutside)
+	}
+	return search, nil
+}
+
+// FindExpired lists the ids of the expired messages that match f, in the order in which they expired. It ignores
+// f.States, and the zero Filter selects all. The list holds the last limit ids (0 means all), and total counts
+// them all. [Outbox.Find] describes each. Like a replay, it skips messages that are recovered or erased.
+//
+// It reads all done messages between f.Since and f.Until, without their payloads, in short transactions. After an
+// error it returns no ids. For an engine from another module, the error matches [errors.ErrUnsupported].
+func (o *Outbox) FindExpired(ctx context.Context, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
+	return o.findUnsent(ctx, Expired, f, limit)
+}
+
+// FindDiscarded is like [Outbox.FindExpired] for discarded messages, which include the expired ones.
+// It lists what a replay of the state [Discarded] would recover.
+func (o *Outbox) FindDiscarded(ctx context.Context, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
+	return o.findUnsent(ctx, Discarded, f, limit)
+}
+
+func (o *Outbox) findUnsent(ctx context.Context, state string, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
+	source := o.source()
+	q, err := o.beginFind(ctx, source, state, f, FindOptions{Limit: limit})
+	if err != nil {
+		return nil, 0, err
+	}
+	err = source.WalkDone(ctx, q, func(r *selection.Row) bool {
+		total++
+		ids = append(ids, r.ID)
+		if limit > 0 && len(ids) > limit {
+			ids = ids[1:]
+		}
+		return true
+	})
+	if err != nil {
+		return nil, 0, o.wrap("find", err)
+	}
+	return ids, total, nil
+}
+
+// PublishedMessage is a published message without its content, which [Outbox.Content] returns on request.
+// ChangedAt is the time of the publish. Reason is the last error before it; earlier errors are not kept.
+type PublishedMessage struct {
+	ID uuid.UUID
+	Standing
+}
+
+// FindOptions configures [Outbox.FindPublished].
+type FindOptions struct {
+	// Failed selects only the messages that have a last error.
+	Failed bool
+	// Limit is the size of a page. Zero means no limit.
+	Limit int
+	// After is the position that the previous page returned. The filter must be the same, except that the
+	// Since and Until of the first page apply.
+	After string
+}
+
+// FindPublished lists a page of the published messages that match f, oldest first. In a consumer's outbox, those are
+// the handled and the ignored ones. It also returns the position of the next page, or "" after the last one.
+// It ignores f.States, and the zero Filter selects all.
+//
+// A replayed message has an entry for each time it was published. The list leaves out messages that are erased or
+// purged, that were published without retention, or that were published after the first page was read.
+//
+// It reads the done messages from f.Since on, in short transactions, until the page is full. After an error it returns
+// no messages. For an engine from another module, the error matches [errors.ErrUnsupported].
+func (o *Outbox) FindPublished(ctx context.Context, f Filter, opts FindOptions) (list []PublishedMessage, next string, err error) {
+	if len(f.IDs) > 0 {
+		return nil, "", fmt.Errorf("find: %w", &InvalidError{Field: "id", Reason: "is not for a list of published messages: use Find"})
+	}
+	source := o.source()
+	q, err := o.beginFind(ctx, source, Published, f, opts)
+	if err != nil {
+		return nil, "", err
+	}
+	rows, next, err := source.ListDone(ctx, q, opts.Limit)
+	if err != nil {
+		return nil, "", o.wrap("find", err)
+	}
+	for i := range rows {
+		list = append(list, publishedOf(&rows[i]))
+	}
+	return list, next, nil
+}
+
+func publishedOf(r *selection.Row) PublishedMessage {
+	now, created := time.UnixMicro(r.Now), time.UnixMicro(r.Created).UTC()
+	return PublishedMessage{r.ID, Standing{
+		State: r.State, Lane: r.Lane, Seq: r.Seq, Topic: r.Topic, Key: r.Key, Type: r.Type,
+		Attempts: r.Attempts, Replay: r.Replay, Reason: r.Reason,
+		CreatedAt: created, Age: now.Sub(created), Since: now.Sub(time.UnixMicro(r.At)),
+	}}
+}
+
+// beginFind validates a search for the done messages in a state, and fixes its times.
+func (o *Outbox) beginFind(ctx context.Context, source *selection.Source, state string, f Filter, opts FindOptions) (selection.Request, error) {
+	f.States = []string{state}
+	d, err := f.forReplay()
+	d.Failed = opts.Failed
+	q := selection.Request{Filter: d, Tables: o.tables}
+	switch {
+	case err != nil:
+		return q, fmt.Errorf("find: %w", err)
+	case opts.Limit < 0:
+		return q, fmt.Errorf("find: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0, or 0 for all", opts.Limit)})
+	case !source.Full():
+		return q, o.wrap("find "+state+" messages", engine.ErrOutside)
+	case opts.After == "":
+		err = source.Begin(ctx, &q)
+		return q, o.wrap("find", err)
+	}
+	if q.Resume(opts.After) != nil {
+		return q, fmt.Errorf("find: %w", &InvalidError{Field: "after", Reason: "is not a position in this list: give the one from the previous page, with the same outbox and filter"})
+	}
+	return q, nil
+}

@@ -1,0 +1,22 @@
+package selection
+
+import "context"
+
+// ListDone returns up to limit matching done rows after q's cursor (0 means all), and the position of the next page,
+// or "" if there is none. Unlike a replay, it lists each row of an id. The source must be full.
+func (s *Source) ListDone(ctx context.Context, q Request, limit int) (list []Row, next string, err error) {
+	err = s.windows(ctx, q, func(page []Row) error {
+		for i := range page {
+			if !q.accepts(&page[i], q.Cursor.Begun) {
+				continue
+			}
+			if limit > 0 && len(list) == limit {
+				next = q.position(past(q.Cursor, &list[limit-1]))
+				return errEnough
+			}
+			list = append(list, page[i])
+		}
+		return nil
+	})
+	return list, next, stopped(err)
+}
