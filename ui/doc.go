@@ -47,6 +47,7 @@ package ui
 //
 //	overview.go, sample.go  the first page, and the samples behind it
 //	pages.go, find.go       parked messages, one message, and the search by id or key
+//	history.go              the list of published messages
 //	search.go, query.go     how a request becomes a filter
 //	act.go, pending.go      actions, and their confirmation
 //	notes.go                a confirmation's notes, and the links that go with them

@@ -13,10 +13,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
-// Limits of a search by key.
+// Limits of a search.
 const (
-	// keyPatience is the timeout of a search in one outbox. It is long because the search reads all done messages.
-	keyPatience = time.Minute
+	// searchPatience is the timeout of a search in one outbox. It is long because the search reads all done messages.
+	searchPatience = time.Minute
 	// keyRows is how many messages are shown per outbox. A large shop uses keyRowsOfMany instead.
 	keyRows, keyRowsOfMany = 200, 20
 )
@@ -75,7 +75,7 @@ func (s search) ByKey() bool { return s.Key != "" || s.EmptyKey }
 
 func (d *findData) timeout() time.Duration {
 	if d.ByKey() {
-		return keyPatience
+		return searchPatience
 	}
 	return patience
 }

@@ -208,6 +208,7 @@ func (s *site) routes(mux *http.ServeMux, below string, pageOf func(*http.Reques
 	at("GET", "parked/{pos}", (*Page).message)
 	at("GET", "parked/{pos}/edit", (*Page).editForm)
 	at("POST", "parked/{pos}/edit", (*Page).confirmEdit)
+	at("GET", "history", (*Page).history)
 	at("GET", "find", (*Page).find)
 	at("GET", "undo", (*Page).undo)
 	at("GET", "replay", (*Page).replay)
@@ -227,7 +228,7 @@ func timeoutOf(method, path string) time.Duration {
 	switch {
 	case path == "act/{action}": // an action and its selection use small transactions, and end with the request
 		return 0
-	case path == "find": // a search sets its own
+	case path == "find", path == "history": // a search sets its own
 		return 0
 	case method == "POST" && path == "parked/{pos}/edit":
 		return editPatience
@@ -380,16 +381,16 @@ func parsePages() map[string]*template.Template {
 
 // view is the data that every template receives.
 type view struct {
-	Title  string
-	Page   string
-	Root   string
-	Shop   string
-	Name   string
-	Engine string
-	Who    string
-	Acts   bool
-	Undoes bool
-	Data   any
+	Title   string
+	Page    string
+	Root    string
+	Shop    string
+	Name    string
+	Engine  string
+	Who     string
+	Acts    bool
+	Builtin bool
+	Data    any
 }
 
 // Asset returns the URL of an asset.
@@ -407,7 +408,7 @@ func (v view) With(data any) view {
 func (s *site) render(w http.ResponseWriter, r *http.Request, status int, page, title string, data any) {
 	v := view{
 		Title: title, Page: page, Root: s.path, Shop: s.shop, Name: s.name, Engine: s.engine,
-		Who: whoOf(r), Acts: s.auth.on(), Undoes: s.builtin, Data: data,
+		Who: whoOf(r), Acts: s.auth.on(), Builtin: s.builtin, Data: data,
 	}
 	var b bytes.Buffer
 	if err := templates[page].ExecuteTemplate(&b, "layout.html", v); err != nil {

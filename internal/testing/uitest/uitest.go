@@ -191,3 +191,21 @@ func Deliver(t *testing.T, box *outbox.Outbox) (payloads []string) {
 	slices.Sort(payloads)
 	return payloads
 }
+
+// Secret is the payload and a header of the messages of [Publish].
+const Secret = "DE02120300000000202051"
+
+// Publish publishes n orders, and then a payment that has failed once with the given reason.
+func Publish(t *testing.T, box *outbox.Outbox, n int, reason string) {
+	t.Helper()
+	m := outbox.Message{Topic: "orders", Key: "order-42", Type: "placed", Payload: []byte(Secret), Headers: map[string]string{"iban": Secret}}
+	Put(t, box, slices.Repeat([]outbox.Message{m}, n)...)
+	Deliver(t, box)
+	m.Topic, m.Type = "payments", "taken"
+	Put(t, box, m)
+	Drain(t, box, Refuse(reason))
+	if _, err := box.Requeue(t.Context(), outbox.Filter{All: true}, 0); err != nil {
+		t.Fatal(err)
+	}
+	Deliver(t, box)
+}

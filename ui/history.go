@@ -1,0 +1,57 @@
+package ui
+
+import (
+	"context"
+	"html/template"
+	"maps"
+	"net/http"
+
+	"github.com/outbox-suite/outbox"
+)
+
+// historyData is a page of published messages. It has no payload and no header.
+type historyData struct {
+	search
+	Options  outbox.FindOptions
+	Messages []placed
+	// Next is the query for the next page, if there is one.
+	Next template.URL
+}
+
+func (p *Page) history(w http.ResponseWriter, r *http.Request) error {
+	q, err := queryOf(r, "topic", "type", "error", "failed", "since", "until", "enqueued-since", "after")
+	if err != nil {
+		return err
+	}
+	s, err := searchOf(q, nil)
+	if err != nil {
+		return err
+	}
+	opts := outbox.FindOptions{Failed: q.Has("failed"), After: q.Get("after"), Limit: defaultRows}
+	ctx, cancel := context.WithTimeout(r.Context(), searchPatience)
+	defer cancel()
+	data, err := p.listPublished(ctx, s, opts)
+	if ctx.Err() != nil {
+		return failure{http.StatusServiceUnavailable, "The search took too long", "Give a shorter time, or use outbox find --state published."}
+	}
+	if err != nil {
+		return err
+	}
+	p.render(w, r, http.StatusOK, "history", "History", data)
+	return nil
+}
+
+func (p *Page) listPublished(ctx context.Context, s search, opts outbox.FindOptions) (historyData, error) {
+	data := historyData{search: s, Options: opts}
+	list, next, err := p.box.FindPublished(ctx, s.Filter, opts)
+	for _, m := range list {
+		data.Messages = append(data.Messages, placed{ID: m.ID, Standing: m.Standing})
+	}
+	p.nameOutcomes(ctx, data.Messages)
+	if next != "" {
+		q := maps.Clone(s.fields)
+		q.Set("after", next)
+		data.Next = encoded(q)
+	}
+	return data, err
+}
