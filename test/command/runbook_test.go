@@ -39,7 +39,7 @@ func TestRunbookIncident(t *testing.T) {
 	billing := newSite(t, "billing")
 	mailer := newSite(t, "mailer")
 	billing.consume(broker, func(kind string, cents int) (string, error) {
-		if cents < 0 {
+		if cents < -1 { // its check has a gap
 			return "", consumer.Permanent(errors.New("negative amount"))
 		}
 		return fmt.Sprint(kind, " ", cents), nil
@@ -54,8 +54,11 @@ func TestRunbookIncident(t *testing.T) {
 	shop.send("old", "taken", 2, 24*time.Hour)
 	await.True(t, "the first payment", func() bool { return billing.entries()["ann"] != "" })
 
-	// The deploy negates amounts. Two such payments get out before the pause.
+	// The deploy negates amounts. Three such payments get out before the pause, and billing applies one.
 	book.deploy = time.Now()
+	applied := shop.send("cy", "taken", -1, 0)
+	shop.awaitIdle()
+	await.True(t, "the wrong entry", func() bool { return strings.Contains(billing.OK("", "find", applied), "handled") })
 	wrong := []string{shop.send("ann", "taken", -3, 0), shop.send("ann", "taken", -4, 0)}
 	await.True(t, "billing's refusal", func() bool { return billing.Status("dead") == 1 && billing.Status("held") == 1 })
 	shop.awaitIdle()
@@ -80,7 +83,17 @@ func TestRunbookIncident(t *testing.T) {
 	book.follow(shop, "")
 	await.True(t, "nothing is shelved", func() bool { return shop.Status("shelved") == 0 })
 	book.follow(shop, "")
+	wantApplied := fmt.Sprintf("%q,\"cy\",-1\n", applied)
+	wantSent := fmt.Sprintf("%s%q,\"ann\",-3\n%q,\"ann\",-4\n", wantApplied, wrong[0], wrong[1])
+	if got := book.follow(shop, ""); got != wantSent {
+		t.Errorf("the list of what went out is\n%swant\n%s", got, wantSent)
+	}
 	shows(t, book.follow(billing, ""), "2 messages edited")
+	await.True(t, "the corrected payment", func() bool { return strings.Contains(billing.OK("", "find", wrong[1]), "handled") })
+	if got := book.follow(billing, ""); got != wantApplied {
+		t.Errorf("the list of what billing has applied is\n%swant\n%s", got, wantApplied)
+	}
+	billing.do("UPDATE accounts SET entries = 'taken 1' WHERE name = 'cy'")
 	if len(book.blocks) > 0 {
 		t.Errorf("the test does not follow these commands: %q", book.blocks)
 	}
@@ -96,6 +109,7 @@ func TestRunbookIncident(t *testing.T) {
 	want := map[string]string{
 		"ann":   "taken 1, taken 3, taken 4, taken 10",
 		"bob":   "taken 5, reminder 0",
+		"cy":    "taken 1",
 		"old":   "taken 2",
 		"right": "taken 7, refunded 8, taken 9, taken 11",
 		"busy":  refunds,
