@@ -33,6 +33,7 @@ package relay
 //	publisher.go, errors.go           what a publisher implements and returns
 //	wrap.go, order.go, context.go     middleware, which must keep each key's order
 //	events.go, log.go, repeats.go     events and their log lines
+//	log_budget.go                     which failures get a line of their own
 //	ready.go                          when /readyz fails
 //
 // The state:

@@ -37,7 +37,10 @@ type LogConfig struct {
 // a message has its id, topic, lane, epoch, seq, attempt and correlation headers. Payloads
 // and other headers are never logged. Errors keep the publisher's or driver's wording.
 //
-// Repeats of a failure are logged at debug level. Once a minute, the latest repeat is logged at the failure's usual
+// Each minute, up to 20 dead letters and 10 failed attempts get a line each. Half of those lines are kept for topics and types
+// that have had few in this hour. Five more are for outages with a new error, and for another type's panic.
+//
+// Other repeats of a failure are logged at debug level. Once a minute, the latest repeat is logged at the failure's usual
 // level, with the number of repeats in the attribute "repeats". A Log is safe for concurrent use.
 type Log struct {
 	log      *slog.Logger
@@ -49,6 +52,7 @@ type Log struct {
 	limits   dialect.Limited
 	outage   outage
 	repeats  repeats
+	budget   logBudget
 	handles  atomic.Bool // the relay calls only a consumer's handlers
 }
 
@@ -64,7 +68,7 @@ func NewLog(o *outbox.Outbox, cfg LogConfig) *Log {
 	return &Log{
 		flags: flags,
 		log:   cfg.Logger, keys: cfg.Keys, engine: o.Dialect().Name(), remedy: sqlroutine.HashRemedy(engine.Of(o), o.Tables().Prefix),
-		classify: o.Dialect().Classify, limits: engine.Of(o), repeats: repeats{log: cfg.Logger},
+		classify: o.Dialect().Classify, limits: engine.Of(o), repeats: repeats{log: cfg.Logger}, budget: newLogBudget(),
 	}
 }
 
@@ -145,10 +149,12 @@ func (l *Log) Observe(e Event) {
 		if _, postponed := later(e.Err); postponed || untried(e.Err) || IsBackpressure(e.Err) {
 			level = slog.LevelDebug // nothing has failed, or the open breaker is logged, once for all its messages
 		}
-		l.repeats.add(lineKind{level, "message failed, will be tried again", ErrorKind(e.Err)}, append(l.message(e.Message),
+		own := e.Counted && l.budget.attempts.take(messageCause(e.Message))
+		l.repeats.addLine(lineKind{level, "message failed, will be tried again", ErrorKind(e.Err)}, own, append(l.message(e.Message),
 			"type", e.Type, "counted", e.Counted, "delay", e.Delay, "kind", ErrorKind(e.Err), "error", e.Err)...)
 	case Died:
-		l.repeats.add(lineKind{slog.LevelError, "message is dead", ErrorKind(e.Err)}, append(l.message(e.Message),
+		own := l.budget.dead.take(messageCause(e.Message))
+		l.repeats.addLine(lineKind{slog.LevelError, "message is dead", ErrorKind(e.Err)}, own, append(l.message(e.Message),
 			"type", e.Type, "kind", ErrorKind(e.Err), "error", e.Err, "see", "outbox parked --state dead"+l.flags)...)
 	case Expired:
 		l.repeats.add(lineKind{slog.LevelWarn, "message has expired", ""}, append(l.message(e.Message),
@@ -172,7 +178,8 @@ func (l *Log) Observe(e Event) {
 		log(slog.LevelDebug, "lane released", "lane", e.Lane, "epoch", e.Epoch, "published", e.Published, "took", e.Took)
 	case BreakerOpened:
 		what, args := l.breaker(e.Destination, e.Topic, e.Class)
-		l.repeats.add(lineKind{slog.LevelWarn, "circuit breaker opened for " + what, ""}, append(args, "wait", e.Wait, "error", e.Err)...)
+		own := l.budget.faults.take(outageCause(e.Err))
+		l.repeats.addLine(lineKind{slog.LevelWarn, "circuit breaker opened for " + what, ""}, own, append(args, "wait", e.Wait, "error", e.Err)...)
 	case BreakerClosed:
 		what, args := l.breaker(e.Destination, e.Topic, e.Class)
 		l.repeats.add(lineKind{slog.LevelInfo, "circuit breaker closed for " + what, recovery}, args...)
@@ -212,14 +219,15 @@ func (l *Log) attempted(e Attempted) {
 		return
 	}
 	l.log.Debug(l.word("publish failed", "handler failed"), "lane", e.Lane, "messages", len(e.Messages), "failed", failed, "took", e.Took)
-	for _, err := range e.Errors {
+	for i, err := range e.Errors {
 		if quota.IsExceeded(err) {
 			l.repeats.add(lineKind{slog.LevelWarn, "broker throttles the relay", ""}, "error", err)
 			return
 		}
 		if p, ok := errors.AsType[*PanicError](err); ok {
 			line := l.word("publisher panicked", "handler panicked")
-			l.repeats.add(lineKind{slog.LevelError, line, ""}, "lane", e.Lane, "messages", len(e.Messages), "error", err, "stack", string(p.Stack))
+			own := i < len(e.Messages) && l.budget.faults.take(messageCause(e.Messages[i]))
+			l.repeats.addLine(lineKind{slog.LevelError, line, ""}, own, "lane", e.Lane, "messages", len(e.Messages), "error", err, "stack", string(p.Stack))
 			return
 		}
 	}

@@ -168,8 +168,12 @@ func TestLogCountsRepeats(t *testing.T) {
 					for _, line := range got {
 						sum += max(line.Repeats, 1)
 					}
-					if sum != n*kinds || len(got) > 4*kinds+1 || len(got) < 4*kinds {
-						t.Errorf("%d log lines account for %d events, want %d events in about four lines per kind; first lines: %v", len(got), sum, n*kinds, got[:min(len(got), 10)])
+					want := 4 * kinds
+					if name == "died" {
+						want = 3 * (10 + 1) // each minute has its budget and its count
+					}
+					if sum != n*kinds || len(got) > want+1 || len(got) < want {
+						t.Errorf("%d log lines account for %d events, want %d events in about %d lines; first lines: %v", len(got), sum, n*kinds, want, got[:min(len(got), 10)])
 					}
 				})
 			})
@@ -195,7 +199,10 @@ func TestLogOrdersRepeats(t *testing.T) {
 		}
 		no, opened, closed := errors.New("no"), relay.BreakerOpened{Topic: "a"}, relay.BreakerClosed{Topic: "a"}
 
-		// Dead messages with the same kind of error count as repeats. Another kind of error gets its own line.
+		for i := range 19 {
+			l.Observe(died(fmt.Sprint(i), no))
+		}
+		// Beyond the budget, dead messages with the same kind of error count as repeats. Another kind of error gets its own line.
 		want([]relay.Event{died("a", no), died("b", no), died("c", relay.Permanent(no))},
 			logLine{"ERROR", dead, "a", 0}, logLine{"DEBUG", dead, "b", 0}, logLine{"ERROR", dead, "c", 0})
 		// The last line tells the current state.

@@ -28,28 +28,36 @@ type repeats struct {
 
 type repeated struct {
 	lineKind
-	count int   // repeats since this kind was last logged at its own level
+	count int   // repeats that are not reported yet
 	args  []any // the attributes of the latest repeat
 }
 
 // add logs a line, at debug level if it is a repeat. It reports whether it is the first.
-func (r *repeats) add(k lineKind, args ...any) (first bool) {
+func (r *repeats) add(k lineKind, args ...any) (first bool) { return r.addLine(k, false, args...) }
+
+// addLine is like add. If own is set, the budget has paid for the line, so it counts as no repeat.
+func (r *repeats) addLine(k lineKind, own bool, args ...any) (first bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	line := repeated{k, 0, args}
 	level := k.level
-	if i := slices.IndexFunc(r.lines, func(l repeated) bool { return l.lineKind == k }); i >= 0 {
+	i := slices.IndexFunc(r.lines, func(l repeated) bool { return l.lineKind == k })
+	switch {
+	case i >= 0 && own:
+		line = r.lines[i]
+		r.lines = slices.Delete(r.lines, i, i+1)
+	case i >= 0:
 		line.count = r.lines[i].count + 1
 		level = slog.LevelDebug
 		r.lines = slices.Delete(r.lines, i, i+1)
-	} else if len(r.lines) == 0 {
+	case len(r.lines) == 0:
 		r.began = time.Now()
-	} else if k.detail == recovery {
+	case k.detail == recovery:
 		r.flush() // report pending failures first, so that they do not appear after the recovery
 	}
 	r.lines = append(r.lines, line)
 	r.log.Log(context.Background(), level, k.message, args...)
-	return line.count == 0
+	return i < 0
 }
 
 // report logs the counts of repeats once a minute. It also does so if e is nil, or may be the
