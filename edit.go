@@ -67,7 +67,7 @@ func (o *Outbox) CheckEdit(ctx context.Context, e Edit) error {
 //
 // [Operator.Apply] then works like [Operator.RequeueEdited], but needs no reason. A message that is not dead keeps its
 // state and its due time. [Selection.Notes] warns if an earlier try may have arrived, since consumers drop an id that they know.
-// It also warns if the message will expire.
+// It also warns if the message will expire, or was edited before.
 func (o *Outbox) SelectEdit(ctx context.Context, e Edit) (*Selection, error) {
 	list := newEditList(ctx, o)
 	if err := list.add(ctx, e); err != nil {
@@ -104,9 +104,9 @@ type editList struct {
 	states       map[string]int
 
 	// The rest is for the notes. The numbers count messages.
-	controls                                         control.State
-	now                                              time.Time
-	unchanged, overdue, replayed, tried, behindTried int
+	controls                                                control.State
+	now                                                     time.Time
+	unchanged, again, overdue, replayed, tried, behindTried int
 }
 
 type listedEdit struct {
@@ -182,6 +182,9 @@ func (l *editList) add(ctx context.Context, e Edit) error {
 	}
 	old := plan.Old
 	l.states[plan.state()]++
+	if plan.again {
+		l.again++
+	}
 	if selection.Overdue(old, plan.deadline, l.now, l.controls.Rules) {
 		l.overdue++
 	}
@@ -206,6 +209,7 @@ func (l *editList) selection() *Selection {
 	const dropped = ": consumers drop the correction if they know its id"
 	var notes selection.Notes
 	notes.Count(l.unchanged, "message", "this skips %s whose payload is the new one already")
+	notes.Count(l.again, "message", "this changes %s that an earlier edit has changed already: check that no correction is applied twice")
 	notes.Count(l.overdue, "message", "%s will expire unsent, because an edit keeps the deadline and the TTL: "+
 		"a later replay sends an expired message, but after any newer one that was delivered")
 	notes.Count(l.replayed, "message", "an undo or a replay has brought back %s, so an earlier try cannot be ruled out"+dropped)
@@ -214,7 +218,7 @@ func (l *editList) selection() *Selection {
 		notes.Count(l.behindTried, "held message", "a publisher that sends a key's messages together may have sent %s along with a failed one"+dropped)
 	}
 	counts := selection.Counts{Len: len(l.dead) + len(l.others), States: l.states}
-	return &Selection{o: l.o, counts: counts, notes: notes, apply: l.applyAll, close: l.payloads.Close}
+	return &Selection{o: l.o, counts: counts, edited: l.again, notes: notes, apply: l.applyAll, close: l.payloads.Close}
 }
 
 func (l *editList) applyAll(ctx context.Context, p *Operator) (total int, err error) {

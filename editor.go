@@ -37,6 +37,7 @@ type editor struct {
 type editPlan struct {
 	optional.Edit
 	rest     selection.Rest
+	again    bool      // the message was edited before
 	deadline time.Time // zero if the message has none
 }
 
@@ -116,7 +117,7 @@ func (ed *editor) plan(ctx context.Context, e Edit) (*editPlan, error) {
 		return nil, err
 	}
 	edit := optional.Edit{Old: old, Headers: string(encoded), Payload: e.Payload}
-	return &editPlan{Edit: edit, rest: rest, deadline: frozen.ParseExpiry(headers[frozen.ExpiryHeader])}, nil
+	return &editPlan{Edit: edit, rest: rest, again: headers[HeaderEdited] != "1", deadline: frozen.ParseExpiry(headers[frozen.ExpiryHeader])}, nil
 }
 
 // find returns the id's dead row, or else its parked row in another state.

@@ -18,6 +18,7 @@ type Selection struct {
 	o      *Outbox
 	counts selection.Counts
 	order  selection.Order
+	edited int
 	notes  []string
 	set    *selection.Set // only for a requeue or a discard
 	apply  applyFunc      // nil once applied or closed
@@ -43,6 +44,9 @@ func (s *Selection) Len() int { return s.counts.Len }
 // States returns how many messages were in each state. For a replay of several states on an engine from another
 // module, it is empty.
 func (s *Selection) States() map[string]int { return maps.Clone(s.counts.States) }
+
+// EditedBefore returns how many messages of an edit have the header [HeaderEdited] already. It is 0 for other actions.
+func (s *Selection) EditedBefore() int { return s.edited }
 
 // Notes returns what a person should know before the action. [Operator.Apply] may append to them.
 func (s *Selection) Notes() []string { return slices.Clone(s.notes) }

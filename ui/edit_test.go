@@ -209,3 +209,11 @@ func TestEditOfGoneMessageKeepsText(t *testing.T) {
 	c.sees(c.posts(editPath, draft, http.StatusConflict), "copy your text", "\namex</textarea>")
 	c.sees(c.posts(editPath, "payload=x", http.StatusNotFound), "not parked")
 }
+
+func TestEditWarnsOfAnEarlierEdit(t *testing.T) {
+	c, box := editor(t, editing, "7000")
+	c.misses(c.posts(editPath, c.draft(editPath, "700"), http.StatusOK), "earlier edit")
+	c.posts("/act/edit", c.review(c.draft(editPath, "700")), http.StatusSeeOther)
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	c.sees(c.posts(editPath, c.draft(editPath, "70"), http.StatusOK), "1 message that an earlier edit")
+}

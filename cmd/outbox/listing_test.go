@@ -157,3 +157,18 @@ func TestEditReadsListings(t *testing.T) {
 		}
 	}
 }
+
+func TestEditCountsEarlierEdits(t *testing.T) {
+	onEveryEngine(t, func(t *testing.T, s *cmdtest.Shell) {
+		s.OK(`{"id":"`+refusedID+`","topic":"t","type":"t","data":"wrong","available_in":"1h"}
+			{"topic":"t","type":"t","data":"wrong","available_in":"1h"}`, "enqueue")
+		one := "edit --json --id " + refusedID + " --payload-file "
+		hides(t, s.Says(cli.ExitOK, one+cmdtest.File(t, `"still wrong"`)), "earlier edit", "edited_before")
+		s.Says(cli.ExitOK, one+cmdtest.File(t, `"wrong again"`), "1 message that an earlier edit", `"edited_before": 1`)
+
+		all := "edit --file " + cmdtest.File(t, strings.ReplaceAll(s.OK("", "parked", "--json", "--payload"), "wrong", "right"))
+		s.Says(cli.ExitOK, all+" --dry-run", "2 messages would be edited", "1 message that an earlier edit")
+		s.Says(cli.ExitOK, all+" --json", `"edited": 2`, `"edited_before": 1`)
+		hides(t, s.Says(cli.ExitOK, all, "0 messages edited"), "earlier edit")
+	})
+}

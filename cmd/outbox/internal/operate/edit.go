@@ -31,7 +31,8 @@ messages before it changes any. A second run with the same input does no harm. F
 message, you can give --id and --payload-file instead.
 
 The old payloads are lost, so keep the listing. Receivers get the header outboxedited,
-and the audit has the hashes of both payloads.`,
+and the audit has the hashes of both payloads. The command and its dry run say how
+many of the messages were edited before.`,
 	Examples: `
   outbox parked --topic orders --json --payload --limit 10000 > wrong.json
   jq '.messages[].data.currency = "EUR"' wrong.json > right.json

@@ -164,6 +164,7 @@ func (r *editRequest) edit(ctx context.Context, p *cli.Process, o *database.Open
 			"old_sha256":                       hex.EncodeToString(oldHash[:]),
 			"new_sha256":                       hex.EncodeToString(newHash[:]),
 		}
+		addEffects(result, s)
 		if len(notes) > 0 {
 			result["notes"] = notes
 		}

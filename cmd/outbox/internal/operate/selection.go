@@ -59,7 +59,7 @@ func (r repair) reply(done string, n, selected int, notes []string) scope.Reply 
 		result["states"] = r.selection.States()
 	}
 	if r.selection != nil {
-		addOrder(result, r.selection.Order())
+		addEffects(result, r.selection)
 	}
 	if len(notes) > 0 {
 		result["notes"] = notes
@@ -67,8 +67,12 @@ func (r repair) reply(done string, n, selected int, notes []string) scope.Reply 
 	return scope.Reply{JSON: result, Text: text + "\n", Cells: []string{text}, Weight: n}
 }
 
-// addOrder adds the fields of order that are not zero to a result.
-func addOrder(result map[string]any, order outbox.Order) {
+// addEffects adds to a result those of a selection's further counts that are not zero.
+func addEffects(result map[string]any, s *outbox.Selection) {
+	if n := s.EditedBefore(); n > 0 {
+		result["edited_before"] = n
+	}
+	order := s.Order()
 	if order.Released > 0 {
 		result["released"] = order.Released
 	}
