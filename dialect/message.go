@@ -44,7 +44,7 @@ const MaxReason = 2000
 // The states of a parked message.
 const (
 	Scheduled = "scheduled" // waits for its time, blocks nothing
-	Retry     = "retry"     // failed, or promoted from held; has a due time
+	Retry     = "retry"     // failed, set aside, or promoted from held; has a due time
 	Held      = "held"      // waits behind a blocking row of its key
 	Dead      = "dead"      // needs a person
 )

@@ -18,11 +18,11 @@ const inWayAfter = 100 * time.Millisecond
 // errSetAside is the reason of a message that is parked without a try.
 var errSetAside = errors.New(frozen.SetAsidePrefix)
 
-// backlogError is [errSetAside] for a handler that works. Receivers know its text.
-type backlogError struct{}
+// An asideError is [errSetAside] with a text that receivers and operators' commands know.
+type asideError string
 
-func (backlogError) Error() string { return frozen.BacklogText }
-func (backlogError) Unwrap() error { return errSetAside }
+func (e asideError) Error() string { return string(e) }
+func (asideError) Unwrap() error   { return errSetAside }
 
 // untried reports whether err means that the relay parked the message without calling the publisher.
 func untried(err error) bool { return errors.Is(err, errSetAside) || errors.Is(err, errUnreleased) }
@@ -128,9 +128,9 @@ func (d *driver) setAsideError(c *class.Class) error {
 	case c.Asked(d.now) > 0 && !IsUnavailable(c.Cause):
 		return fmt.Errorf("%w: its destination asked for a pause", errSetAside)
 	case c.IsHandler() && !c.HandlerDown(d.now):
-		return backlogError{}
+		return asideError(frozen.BacklogText)
 	case !c.BreakerOpen(d.now) || !IsUnavailable(c.Cause):
-		return fmt.Errorf("%w: its publishes are slow or fail", errSetAside)
+		return asideError(frozen.SlowText)
 	case IsBackpressure(c.Cause):
 		return Backpressure(fmt.Errorf("%w: %s", errSetAside, reason(c.Cause)))
 	default:

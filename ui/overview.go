@@ -19,6 +19,7 @@ import (
 // overviewData is the data of the overview page.
 type overviewData struct {
 	Stats    outbox.Stats
+	InTurn   statusreport.InTurn
 	Oldest   outbox.Wait
 	Limit    int64 // where the counts stopped
 	Findings []finding
@@ -105,6 +106,7 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 		Findings: p.findings(problems, now, consumer), Warnings: append(warnings, shown.Warnings...), Database: found, Consumer: consumer,
 		Controls: shown, Paused: controls.Paused(), PausedAll: controls.PausedAll(),
 		Consumes: consumer.Exists() || p.doneWord(ctx) != outbox.Published,
+		InTurn:   statusreport.ReadInTurn(ctx, p.box, now.stats),
 		Words:    statusreport.ReadWords(ctx, p.box, consumer),
 	}
 	for i, f := range data.Findings {
@@ -174,7 +176,7 @@ func (p *Page) findings(problems []string, now sample, c statusreport.Consumer) 
 		list = append(list, finding{Text: "Stalled: " + visible(shell.Address(c.Stall, p.flags()))})
 	}
 	if c.AtLimit != "" {
-		list = append(list, finding{Text: "Full: " + visible(shell.Address(c.AtLimit, p.flags())) + ".", Where: "parked?state=retry", Link: "See the errors"})
+		list = append(list, finding{Text: "Full: " + visible(shell.Address(c.AtLimit, p.flags())) + ".", Where: "parked?state=retry", Link: "See why"})
 	}
 	for _, loss := range c.Losses {
 		list = append(list, finding{"Lost: " + visible(shell.Address(loss.Finding(), p.flags())) + ".", "parked?id=" + loss.ID.String(), "Look at the notice"})

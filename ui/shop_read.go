@@ -9,6 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -104,13 +105,14 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 	if err != nil {
 		return reading{}, err
 	}
+	r.InTurn = statusreport.ReadInTurn(ctx, p.box, now.stats)
 	if r.Dead+r.Retry > 0 {
 		newest, err := p.viewReasons(ctx)
 		if err != nil {
 			return reading{}, err
 		}
 		minor := func(a dialect.ParkedReason) bool {
-			return a.State == outbox.Shelved || r.Dead > 0 && a.State != outbox.Dead
+			return a.State == outbox.Shelved || r.Dead > 0 && a.State != outbox.Dead || !frozen.ShowsFailure(a.Reason)
 		}
 		rows := reasons(slices.DeleteFunc(newest.All, minor))
 		if len(rows) > 0 {

@@ -40,7 +40,7 @@ var functions = template.FuncMap{
 	"rfc3339":  func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 }
 
-// failureOf returns a message's reason, unless it only says that the message was shelved or has expired.
+// failureOf returns a message's reason, unless it only says why the message waits, or that it has expired.
 func failureOf(reason string) string {
 	if frozen.OnlyNamesState(reason) {
 		return ""

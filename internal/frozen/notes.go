@@ -1,6 +1,9 @@
 package frozen
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // A ReasonKind says what a parked message's reason means to a relay. Most reasons are the text of an error.
 // A few are notes from one relay to the next, which acts on them.
@@ -34,6 +37,7 @@ const (
 	UnreleasedText = "its lane was not released"
 	BegunText      = "a try began after its lane was taken over"
 	BacklogText    = SetAsidePrefix + ": its handler has a backlog, and other types pass it"
+	SlowText       = SetAsidePrefix + ": its publishes are slow or fail"
 	CrashedText    = "the process ended while it was being published or handled"
 )
 
@@ -68,7 +72,7 @@ func KindOf(reason string) ReasonKind {
 	}
 }
 
-// IsFailure reports whether the reason tells an operator of a failure, and is not just a relay's note.
+// IsFailure reports whether a reason of this kind may tell of a failure. [ShowsFailure] decides for one reason.
 func (k ReasonKind) IsFailure() bool {
 	switch k {
 	case NoReason, Shelved, Unreleased, Begun:
@@ -77,6 +81,14 @@ func (k ReasonKind) IsFailure() bool {
 		return true
 	}
 }
+
+// Notes returns the reasons that only say why a message waits. One that is set aside in an outage has that error instead.
+func Notes() []string {
+	return []string{ShelvedText, TenantText, UnreleasedText, BegunText, BacklogText, SlowText}
+}
+
+// ShowsFailure reports whether a reason holds an error, and is not just a relay's note.
+func ShowsFailure(reason string) bool { return reason != "" && !slices.Contains(Notes(), reason) }
 
 // AwaitsTurn reports whether a retry with this reason waits only for a handler that works. It was held behind an
 // earlier message of its key, was set aside, or was in a batch with a bad message.

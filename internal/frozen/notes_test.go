@@ -16,6 +16,7 @@ func TestTextsAreFrozen(t *testing.T) {
 		{CrashedText, "the process ended while it was being published or handled", Crashed, Failed, true},
 		{SetAsidePrefix, "topic is set aside", SetAside, SetAside, true},
 		{BacklogText, "topic is set aside: its handler has a backlog, and other types pass it", SetAside, SetAside, true},
+		{SlowText, "topic is set aside: its publishes are slow or fail", SetAside, SetAside, true},
 		{SplitPrefix, "its batch failed", Split, Split, true},
 		{RequeuedPrefix, "undecodable, and waits an hour for a running receiver to decode it again: ", Requeued, Requeued, true},
 	} {

@@ -58,7 +58,7 @@ func Decode(s Stored) Decoded {
 			d.State = dialect.Shelved
 		}
 	case dialect.Published:
-		if kind := KindOf(s.Reason); !kind.IsFailure() || kind == Crashed { // older relays store Crashed before any watched call
+		if !ShowsFailure(s.Reason) || s.Reason == CrashedText { // older relays store Crashed before any watched call
 			d.Reason = ""
 		}
 	case dialect.Discarded:
@@ -86,7 +86,7 @@ func decodeDiscarded(reason string) Decoded {
 	if marked || reason == dialect.ExpiredReason {
 		d.State, d.Reason = dialect.Expired, dialect.ExpiredReason
 	}
-	if KindOf(reason).IsFailure() {
+	if ShowsFailure(reason) {
 		d.Reason = reason
 	}
 	return d
@@ -108,9 +108,9 @@ func DecodeStanding(s *dialect.Standing) {
 	}
 }
 
-// OnlyNamesState reports whether a decoded reason says no more than that the message was shelved or has expired.
+// OnlyNamesState reports whether a decoded reason says no more than why the message waits, or that it has expired.
 func OnlyNamesState(reason string) bool {
-	return KindOf(reason) == Shelved || reason == dialect.ExpiredReason
+	return !ShowsFailure(reason) || reason == dialect.ExpiredReason
 }
 
 // RecoveredReason returns the reason to store for a recovered message, given [Decoded.Unmarked].

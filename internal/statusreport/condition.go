@@ -44,6 +44,7 @@ type Condition struct {
 	Consumer           Consumer
 	// Controls come from [ReadControls], for these Stats and Waits. Warnings need not repeat theirs.
 	Controls Controls
+	InTurn   InTurn
 	Err      error
 }
 
@@ -53,8 +54,11 @@ func (c Condition) Age() time.Duration {
 	return max(waits.Oldest().Age, s.OldestReady)
 }
 
-// retries counts the retries, unless a pause or a pace explains them all.
+// retries counts the retries, unless none has failed, or a pause or a pace explains them all.
 func (c Condition) retries() int64 {
+	if c.InTurn {
+		return 0
+	}
 	s, _ := c.Controls.Unexplained(c.Stats, c.Waits)
 	return s.Retry
 }

@@ -5,6 +5,7 @@
 //	condition.go             what the counts say about an outbox
 //	explain.go               which waits a pause or a pace explains
 //	tenants.go               noisy tenants' backlogs, and the waits that they explain
+//	turn.go                  retries that have not failed
 //	unknown.go               controls that match no message
 //	consumer.go, loss.go     a consumer's receivers, and their losses
 //	outcome.go, receipts.go  what became of a consumer's message

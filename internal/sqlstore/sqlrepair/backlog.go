@@ -30,6 +30,16 @@ func (t *Tables) Backlog(ctx context.Context, limit int) ([]Row, error) {
 	return t.list(ctx, dialect.ParkedTable, rest, b, limit)
 }
 
+// HasFailedRetry reports whether a retry has spent an attempt, or meets [frozen.ShowsFailure]. It stops at the first.
+func (t *Tables) HasFailedRetry(ctx context.Context) (bool, error) {
+	where, args := t.e.Where(dialect.ParkedTable, dialect.Filter{All: true, States: []string{dialect.Retry}})
+	b := &binds{&t.e, args}
+	rest := t.from(dialect.ParkedTable) + " WHERE p.lane IN (SELECT lane FROM {lane})" + where +
+		" AND (p.attempts > 0 OR p.reason NOT IN (" + join(frozen.Notes(), ", ", b.reason) + "))"
+	rows, err := t.list(ctx, dialect.ParkedTable, rest, b, 1)
+	return len(rows) > 0, err
+}
+
 // awaitsTurn returns the condition that a retry is due, has spent no attempt, and meets [frozen.AwaitsTurn].
 func (b *binds) awaitsTurn() string {
 	setAside := "p.reason = " + b.reason(frozen.BacklogText)

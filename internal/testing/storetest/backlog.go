@@ -56,6 +56,33 @@ func testBacklogCount(f *Fixture) {
 	f.Is("the rows that decide the main type", len(sample), 2)
 }
 
+// testFailedRetry checks that one failure shows among retries that only wait.
+func testFailedRetry(f *Fixture) {
+	f.Insert(lettered("a1 a2 d s x")...)
+	lease := f.Claim(1, "me")
+	f.shelve(lease, 0, "s")
+	f.settleOnly(lease, dialect.Settlement{Failed: []dialect.Failure{{Ref: f.Ref("a1"), Blocking: true, Reason: frozen.BacklogText}, {Ref: f.Ref("x")}}})
+	f.park(lease, "a2:held d:dead")
+	outside := engine.New(f.Engine.Dialect, struct{ dialect.Store }{f.Store})
+	check := func(last dialect.Failure, want bool) {
+		last.Ref = f.ParkedRefs("x")[0]
+		f.settleOnly(lease, dialect.Settlement{FailedParked: []dialect.Failure{last}})
+		for _, e := range []*engine.Engine{f.Resolved(), outside} {
+			failed, err := backlog.HasFailedRetry(f.Context(), e, f.DB)
+			f.OK(err)
+			f.Is("a failure with the reason "+last.Reason, failed, want)
+		}
+	}
+	for _, note := range frozen.Notes() {
+		check(dialect.Failure{Reason: note}, false)
+	}
+	f.settleOnly(lease, dialect.Settlement{PublishedParked: f.ParkedRefs("a1")}) // a2 becomes a retry without a reason
+	check(dialect.Failure{Reason: frozen.BacklogText}, false)
+	check(dialect.Failure{Reason: "away"}, true)
+	check(dialect.Failure{Reason: frozen.SetAsidePrefix + ": away"}, true)
+	check(dialect.Failure{Reason: frozen.BacklogText, Attempts: 1}, true)
+}
+
 // testBacklogOfOneType checks that another type passes a backlog, that the limit then still holds, and that status names the cause.
 func testBacklogOfOneType(f *Fixture) {
 	const limit = 400
@@ -91,6 +118,7 @@ func testBacklogOfOneType(f *Fixture) {
 	}
 	awaitWithinLimit("the reset", func() bool { return resets.Load() > 0 })
 	f.Is("newsletters are set aside", f.Count(`SELECT COUNT(*) FROM {parked}`) > 0, true)
+	awaitWithinLimit("status to see no failure", func() bool { return bool(statusreport.ReadInTurn(ctx, box, outbox.Stats{Retry: 1})) })
 	awaitWithinLimit("status to name the type", func() bool {
 		seen, err := statusreport.DiagnoseConsumer(ctx, box)
 		f.OK(err)

@@ -56,6 +56,8 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(err)
 	_, err = tables.CountBacklog(ctx)
 	f.OK(err)
+	_, err = tables.HasFailedRetry(ctx)
+	f.OK(err)
 	_, err = tables.Backlog(ctx, 9)
 	f.OK(err)
 	return f.listing("repair", executed()[before:])

@@ -92,6 +92,7 @@ var tests = []test{
 	{"Waits", testWaits},
 	{"WaitsInBacklog", testWaitsInBacklog},
 	{"BacklogCount", testBacklogCount},
+	{"FailedRetry", testFailedRetry},
 	{"BacklogOfOneType", testBacklogOfOneType},
 	{"Replay", testReplay},
 	{"ReplayFilters", testReplayFilters},

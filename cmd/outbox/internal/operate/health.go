@@ -164,6 +164,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 	consumer, unread := statusreport.DiagnoseConsumer(ctx, o.Outbox)
 	controls, err := statusreport.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
 	s.Stats, s.waits = controls.Unexplained(s.Stats, s.waits)
+	inTurn := statusreport.ReadInTurn(ctx, o.Outbox, s.Stats)
 	var late string
 	if err == nil && !controls.PausedAll() {
 		late, err = lateness(ctx, o.Outbox, s, limits.age, consumer)
@@ -203,7 +204,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 			len(findings) == 0, s.OldestReady.Seconds(), s.Dead, s.limit, findings, left, consumer.Unknown, prefixes,
 			s.Shelved, warnings, waitsJSON(s.waits), controlsJSON(controls),
 		},
-		Condition: statusreport.Condition{Stats: s.Stats, Waits: s.waits, Consumer: consumer, Controls: controls}, Weight: len(findings),
+		Condition: statusreport.Condition{Stats: s.Stats, Waits: s.waits, Consumer: consumer, Controls: controls, InTurn: inTurn}, Weight: len(findings),
 	}
 	word, lines := "unhealthy: ", slices.Clone(findings)
 	switch {
@@ -225,7 +226,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 			lines[0] += "; held " + s.text(s.Held)
 		}
 		if s.Retry > 0 {
-			lines[0] += "; retry " + s.text(s.Retry)
+			lines[0] += "; retry " + s.text(s.Retry) + inTurn.Note()
 		}
 		if consumer.Unknown != "" {
 			lines[0] += "; receivers unknown: " + consumer.Unknown
@@ -239,6 +240,9 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 		lines[i] = cli.Printable(o.Address(words.Finding(line)))
 	}
 	notes := controlNotes(s, controls, warnings)
+	if inTurn && len(findings) > 0 {
+		notes = append(notes, "retry "+s.text(s.Retry)+inTurn.Note())
+	}
 	r.Text = strings.Join(append([]string{word + strings.Join(lines, "\n"+word)}, notes...), "\n") + "\n"
 	r.Cells = []string{strings.Join(append(lines, notes...), "; ")}
 	if others != "" {

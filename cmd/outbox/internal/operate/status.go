@@ -33,7 +33,7 @@ with any backlog. It needs no relay. The states are:
 
   ready      will be published next
   scheduled  are delayed, and wait for their time
-  retry      failed, and will be tried again after a backoff
+  retry      failed and wait for a backoff, or only wait for their turn
   shelved    wait for a pause, a rate limit (pace) or their tenant's turn
   held       wait behind a failed or shelved message of their key
   dead       need a person (dead letters): see parked, requeue and discard
@@ -100,7 +100,8 @@ type statusReport struct {
 	Published          *published  `json:"published"` // nil if the engine cannot tell
 	waitsReport
 	controlsReport
-	TenantBacklogs int `json:"tenant_backlogs,omitempty"`
+	RetryInTurn    statusreport.InTurn `json:"retry_in_turn,omitempty"`
+	TenantBacklogs int                 `json:"tenant_backlogs,omitempty"`
 	// ControlsError says why the controls, or the relays that obey them, cannot be read.
 	ControlsError string `json:"controls_error,omitempty"`
 	// Relays is nil if the list cannot be read. RelaysError then says why.
@@ -269,7 +270,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		Problems:  append([]string{}, o.Problems(o.Found)...),
 		Warnings:  append(controlWarnings(o, controls), statusreport.Warnings(ctx, o.Outbox, o.Found)...),
 		Advice:    []string{},
-		Published: recent, TenantBacklogs: len(controls.Backlogs),
+		Published: recent, TenantBacklogs: len(controls.Backlogs), RetryInTurn: statusreport.ReadInTurn(ctx, o.Outbox, s.Stats),
 		Consumer: consumerJSON(consumer), ReceiversError: consumer.Unknown,
 		controlsReport: controlsJSON(controls),
 	}
@@ -303,7 +304,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		{"ready", s.text(r.Ready)},
 		{"oldest waits", oldest},
 		{"scheduled", scheduled},
-		{"retry", s.text(r.Retry)},
+		{"retry", s.text(r.Retry) + r.RetryInTurn.Note()},
 		{"shelved", s.text(r.Shelved)},
 		{"held", s.text(r.Held)},
 		{"dead", s.text(r.Dead)},
@@ -344,7 +345,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	for _, advice := range r.Advice {
 		rows = append(rows, []string{"ADVICE", advice})
 	}
-	c := statusreport.Condition{Stats: s.Stats, Waits: s.waits, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer, Controls: controls}
+	c := statusreport.Condition{Stats: s.Stats, Waits: s.waits, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer, Controls: controls, InTurn: r.RetryInTurn}
 	s.waits = waits
 	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: shell.AddressAll(r.cells(s, consumer, controls), o.Flags()), Condition: c}, nil
 }
@@ -358,6 +359,9 @@ func (r *statusReport) cells(s counted, c statusreport.Consumer, controls status
 	notes := slices.Concat(r.Problems, r.Warnings, r.Advice)
 	if s.waits.Oldest().Age > statusreport.TooOld {
 		notes = append(notes, "the oldest waits "+waitsText(s.waits, statusreport.TooOld))
+	}
+	if r.RetryInTurn {
+		notes = append(notes, "retry "+s.text(r.Retry)+r.RetryInTurn.Note())
 	}
 	notes = append(notes, controlNotes(s, controls, nil)...)
 	if c.Exists() {
