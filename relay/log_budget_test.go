@@ -32,7 +32,7 @@ func TestLogNamesDeadLettersDuringAFlood(t *testing.T) {
 		for i := range 1000 {
 			l.Observe(relay.Failed{Message: messageOfType(fmt.Sprint(i)), Counted: true, Err: no})
 		}
-		for _, name := range strings.Fields(strings.Repeat("mail ", 10) + strings.Repeat("payment ", 3)) {
+		for name := range strings.FieldsSeq(strings.Repeat("mail ", 10) + strings.Repeat("payment ", 3)) {
 			m := messageOfType(name)
 			l.Observe(relay.Died{Message: m, Err: no})
 			if !strings.Contains(out.String(), m.ID.String()) {
