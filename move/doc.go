@@ -1,6 +1,11 @@
 // Package move carries an outbox to another database, of the same engine or another, without
 // draining it first. docs/switch/porting.md is the manual.
 //
+// A service often has several outboxes: one that sends, and one for each consumer, whose prefix is
+// the consumer's name. [Plan] and [Run] look only at the one that they are given. Move each, the
+// consumers' first, or their waiting messages are never handled. The command outbox move --dry-run
+// lists them.
+//
 // # Protocol
 //
 //  1. Check. Every row must fit the target, and the user must be able to fence both sides.
@@ -28,4 +33,5 @@ package move
 //	identity.go             a target that is the source, or would hide it
 //	compare.go              the checksums of both sides
 //	rules.go, positions.go  the control entries that a move carries
+//	receivers.go            the reports that tell the target of its consumer
 //	plan.go                 the dry run

@@ -34,6 +34,7 @@ var tables = []dialect.Table{
 
 // Run moves an outbox. The target must be empty; Run creates its tables if they are missing.
 // Both database users must own their tables. The source keeps its rows, fenced for good.
+// Other outboxes of the database stay behind, so call Run for each consumer's too.
 //
 // After an error or a crash, call Run again to resume, or [Cancel]. Until then, both sides may
 // stay fenced. If the move has already finished, Run only returns its report.
@@ -146,7 +147,7 @@ func (m *mover) run(ctx context.Context) error {
 		case from.Phase == leaving:
 			err = m.steps(ctx, Comparing, m.compare, m.raiseSeq, m.admitRules, m.decide)
 		case !to.Ruled:
-			err = m.steps(ctx, Opening, m.admitRules, m.copyPositions, m.copyRules)
+			err = m.steps(ctx, Opening, m.admitRules, m.copyPositions, m.copyReceivers, m.copyRules)
 		case to.Phase == filling:
 			err = m.steps(ctx, Opening, m.awaitLeases, m.awaitRelays, m.catchUp, m.each(to, to.db.Unfence), m.openLanes, to.enter(open))
 		default:

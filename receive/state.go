@@ -19,7 +19,6 @@ import (
 
 const (
 	reportEvery = 5 * time.Second
-	reportKept  = 24 * time.Hour
 	logEvery    = time.Minute // the time between two lines about the same failure
 )
 
@@ -151,7 +150,7 @@ func (r *Receiver) report(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reportEvery)
 	defer cancel()
 	tracking := position.Tracking{Tracks: !r.positions.InMemory()}
-	err := r.engine.Report(ctx, r.outbox.DB(), r.cfg.Owner, reportText(r.State(), tracking), reportKept)
+	err := r.engine.Report(ctx, r.outbox.DB(), r.cfg.Owner, reportText(r.State(), tracking), optional.ReportKept)
 	if err == nil || ctx.Err() != nil || errors.Is(err, engine.ErrLacks) {
 		return
 	}

@@ -12,6 +12,9 @@ const MaxReport = dialect.MaxEntry
 // ReportSilence is the age at which a report no longer shows a running receiver.
 const ReportSilence = 30 * time.Second
 
+// ReportKept is the age at which a new report deletes an old one.
+const ReportKept = 24 * time.Hour
+
 // Report is what a receiver last said about itself.
 type Report struct {
 	Owner, Text string

@@ -142,7 +142,7 @@ func (t *Table) decide(ctx context.Context, positions []Position, change func(*P
 	return len(positions), nil
 }
 
-// Export returns the entries that carry the positions to another outbox, which has no reports of receivers.
+// Export returns the entries that carry the positions to another outbox, whose reports do not show which are stale.
 func (t *Table) Export(ctx context.Context) ([]dialect.Entry, error) {
 	if _, err := t.survey(ctx); err != nil {
 		return nil, err
