@@ -43,7 +43,7 @@ func (o *Opened) Others(ctx context.Context, option, except string) string {
 	if o.Found.Version > 0 || o.Found.Lanes > 0 || o.Name != "" || o.inShop {
 		return ""
 	}
-	others := slices.DeleteFunc(o.prefixes(ctx), func(p string) bool { return p == except || strings.EqualFold(p, o.Tables().Prefix) })
+	others := slices.DeleteFunc(o.prefixes(ctx), func(p string) bool { return p == except })
 	switch len(others) {
 	case 0:
 		return ""
@@ -59,7 +59,7 @@ func (o *Opened) Neighbors(ctx context.Context) (prefixes []string, line string)
 	if o.Name != "" || o.inShop {
 		return nil, ""
 	}
-	prefixes = slices.DeleteFunc(o.prefixes(ctx), func(p string) bool { return strings.EqualFold(p, o.Tables().Prefix) })
+	prefixes = o.prefixes(ctx)
 	switch len(prefixes) {
 	case 0:
 		return nil, ""
@@ -81,19 +81,26 @@ func listed(prefixes []string) string {
 	return strings.Join(names, ", ")
 }
 
-// prefixes returns the sorted prefixes of the schema's outboxes, or nil if it cannot tell.
-func (o *Opened) prefixes(ctx context.Context) (found []string) {
+// prefixes is like [Opened.OtherPrefixes], but returns nil if it cannot tell soon.
+func (o *Opened) prefixes(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
 	defer cancel()
+	found, _ := o.OtherPrefixes(ctx)
+	return found
+}
+
+// OtherPrefixes returns the sorted prefixes of the schema's other outboxes.
+func (o *Opened) OtherPrefixes(ctx context.Context) (found []string, _ error) {
 	tables, err := engine.Of(o).Neighbors(ctx, o.DB())
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	for _, name := range tables {
-		if prefix, ok := strings.CutSuffix(name, "_meta"); ok && slices.Contains(tables, prefix+"_parked") {
+		prefix, ok := strings.CutSuffix(name, "_meta")
+		if ok && slices.Contains(tables, prefix+"_parked") && !strings.EqualFold(prefix, o.Tables().Prefix) {
 			found = append(found, prefix)
 		}
 	}
 	slices.Sort(found)
-	return slices.Compact(found)
+	return slices.Compact(found), nil
 }

@@ -36,6 +36,9 @@ copies the rows, compares them and opens the target. The source stays closed and
 where the outbox went. Both users must own their tables and be allowed to create
 triggers.
 
+Each consumer has an outbox of its own, which needs its own move. The dry run and
+the move name those of the schema that stay behind, with their commands.
+
 After an interruption, run the same command to resume, or add --cancel to open the
 source again. A resumed move keeps its --name and --done. If the source is gone,
 --abandon empties and opens the target.
@@ -65,6 +68,7 @@ overtake one that is not yet forwarded. See docs/switch/porting.md.`,
 			return err
 		})
 		fs.Func("done", "carry the done messages of this last `duration`, or 0 for none; default: all", func(s string) error {
+			r.done = s
 			r.cfg.Done = 0
 			if s == "all" {
 				return nil
@@ -83,7 +87,7 @@ overtake one that is not yet forwarded. See docs/switch/porting.md.`,
 		fs.BoolVar(&r.cancel, "cancel", false, "call an unfinished move off: open the source and empty the target")
 		fs.BoolVar(&r.abandon, "abandon", false, "empty and open the target of an unfinished move whose source is gone")
 		fs.BoolVar(&r.cfg.Renamed, "renamed", false, "resume or cancel although a side was renamed or restored elsewhere; its original must be gone")
-		fs.BoolVar(&r.asJSON, "json", false, "print a JSON object with the numbers")
+		fs.BoolVar(&r.asJSON, "json", false, "print a JSON object with the numbers, and left_behind")
 		return r.run
 	},
 }
@@ -94,7 +98,8 @@ type moveRun struct {
 	cfg                    move.Config
 	dryRun, cancel, asJSON bool
 	abandon                bool
-	worked                 bool // this run got past the checks
+	done                   string // as it was given
+	worked                 bool   // this run got past the checks
 }
 
 func (r *moveRun) run(ctx context.Context, p *cli.Process) error {
@@ -149,7 +154,7 @@ func (r *moveRun) run(ctx context.Context, p *cli.Process) error {
 	if !r.dryRun {
 		tellAboutRoutines(ctx, p, from.Outbox, to.Outbox)
 	}
-	return r.print(p, report)
+	return r.print(p, report, r.leftBehind(ctx, p, from, to))
 }
 
 // warnIfNotDurable warns if a crash of one side could undo the end of a move.
@@ -267,9 +272,12 @@ func placeName(e database.Engine, path string, t database.Target) string {
 	return name[:min(len(name), move.MaxName)]
 }
 
-func (r *moveRun) print(p *cli.Process, report move.Report) error {
+func (r *moveRun) print(p *cli.Process, report move.Report, behind []leftOutbox) error {
 	if r.asJSON {
-		return cli.WriteJSON(p.Stdout, report)
+		return cli.WriteJSON(p.Stdout, struct {
+			move.Report
+			LeftBehind []leftOutbox `json:"left_behind"`
+		}{report, behind})
 	}
 	row := func(name string, n int64) []string { return []string{name, strconv.FormatInt(n, 10)} }
 	rows := [][]string{
@@ -285,7 +293,7 @@ func (r *moveRun) print(p *cli.Process, report move.Report) error {
 	}
 	if report.Losses > 0 {
 		rows = append(rows, row("losses", report.Losses))
-		p.Tell("scheduled includes the notices of losses; status and health report them on the target once a receiver has run there\n")
+		p.Tell("scheduled includes the notices of losses; see `outbox status` on the target\n")
 	}
 	if report.Collided > 0 {
 		p.Tell("forwarded messages that are dead because their id was already waiting: %d; see `outbox parked` on the target\n", report.Collided)
@@ -299,5 +307,13 @@ func (r *moveRun) print(p *cli.Process, report move.Report) error {
 	if _, err := fmt.Fprintln(p.Stdout, heading); err != nil {
 		return err
 	}
-	return cli.Table(p.Stdout, rows)
+	if err := cli.Table(p.Stdout, rows); err != nil {
+		return err
+	}
+	for _, left := range behind {
+		if _, err := fmt.Fprint(p.Stdout, "\n", left.text()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
