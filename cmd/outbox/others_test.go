@@ -65,3 +65,42 @@ func TestSuggestionsWorkAsPasted(t *testing.T) {
 	s.Says(0, "status --json --prefix billing", `"other_outboxes"`, `"outbox"`)
 	s.Says(1, "status --prefix absent", "run `outbox migrate --prefix absent`")
 }
+
+const notSearched = `other outboxes, not searched: "billing"; to see it, give --prefix billing` + "\n"
+
+// namesOthers checks that a second outbox adds one line to each command's standard error, and changes nothing else.
+func namesOthers(t *testing.T, stdin string, lines ...string) {
+	t.Helper()
+	alone, beside := cmdtest.Migrated(t), cmdtest.Migrated(t)
+	beside.OK("", "migrate", "--prefix", "billing")
+	for _, line := range lines {
+		want := alone.Run(strings.NewReader(stdin), strings.Fields(line)...)
+		got := beside.Run(strings.NewReader(stdin), strings.Fields(line)...)
+		before, after, named := strings.Cut(got.Err, notSearched)
+		if !named || before+after != want.Err || got.Out != want.Out || got.Code != want.Code {
+			t.Errorf("%s: got %v\nwant the other outbox, and %v", line, got, want)
+		}
+	}
+}
+
+func TestEmptyResultsNameOtherOutboxes(t *testing.T) {
+	t.Parallel()
+	namesOthers(t, "", "audit", "audit --json", "requeue --all", "discard --all --dry-run", "undo --all", "replay --all --dry-run",
+		"erase --key k", "erase --key k --dry-run", "positions", "skip --all", "reread --all",
+		"purge --older-than 1h", "purge --older-than 1h --dry-run", "purge --older-than 720h --inbox",
+		"resume --all", "pace --all --off", "expire --all --off", "pace --topic payments --rate 1")
+}
+
+func TestResultsNameNoOtherOutbox(t *testing.T) {
+	t.Parallel()
+	s := cmdtest.Migrated(t)
+	s.OK("", "migrate", "--prefix", "billing")
+	id := strings.TrimSpace(s.OK(`{"topic":"t","key":"k","type":"t","available_in":"72h","data":{}}`, "enqueue", "--print-ids"))
+	for _, line := range []string{
+		"parked", "find " + id, "find --key k", "show " + id, "pause --topic t", "resume --topic t", "erase --key k", "discard --id " + id, "audit",
+	} {
+		if out := s.Says(0, line); strings.Contains(out, "billing") {
+			t.Errorf("%s: %s", line, out)
+		}
+	}
+}

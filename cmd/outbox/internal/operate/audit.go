@@ -78,6 +78,7 @@ func audit(ctx context.Context, p *cli.Process, o *database.Opened, before int64
 	if err != nil {
 		return scope.Reply{}, err
 	}
+	tellOthersIf(ctx, p, o, len(list) == 0)
 	var next *int64
 	if len(list) > limit {
 		list = list[:limit]

@@ -148,7 +148,9 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 		warnings = append(warnings, statusreport.WillNotObey(now.Obedience))
 	}
 	if !a.lifted {
-		warnings = append(warnings, statusreport.Doubts(ctx, o.Outbox, c.Scope)...)
+		doubts := statusreport.Doubts(ctx, o.Outbox, c.Scope)
+		warnings = append(warnings, doubts...)
+		tellOthersIf(ctx, p, o, a.note != "" || len(doubts) > 0) // nothing to lift, or no message is known to match
 	}
 	for i, warning := range warnings {
 		warnings[i] = address(o, warning)

@@ -45,12 +45,13 @@ says what else may hold the data.` + scope.ChangeHelp,
 				return cli.Usagef("give --key once")
 			}
 			j := scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, End: eraseAdvice}
-			j.Do = func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
+			j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 				if *dryRun {
 					n, err := o.Erasable(ctx, *key)
 					if err != nil {
 						return scope.Reply{}, err
 					}
+					tellOthersIf(ctx, p, o, n == outbox.Erasure{})
 					return erasure{n, "would be erased"}.reply(), nil
 				}
 				operator, err := by.as(o)
@@ -64,6 +65,7 @@ says what else may hold the data.` + scope.ChangeHelp,
 				if err != nil {
 					return scope.Reply{}, fmt.Errorf("%w (the erasure is incomplete; changed before: %s)", err, cli.Messages(n.Erased))
 				}
+				tellOthersIf(ctx, p, o, n == outbox.Erasure{})
 				return erasure{n, "erased"}.reply(), nil
 			}
 			return s.Run(ctx, p, j)

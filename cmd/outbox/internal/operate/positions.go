@@ -29,8 +29,8 @@ NATS and Redis, it is that of the last message. To move ahead, see skip.` + scop
 		asJSON := fs.Bool("json", false, "print a JSON object with the positions")
 		return func(ctx context.Context, p *cli.Process) error {
 			j := scope.Job{AsJSON: *asJSON}
-			j.Do = func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
-				return positions(ctx, o, "")
+			j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+				return positions(ctx, p, o, "")
 			}
 			return s.Run(ctx, p, j)
 		}
@@ -38,11 +38,12 @@ NATS and Redis, it is that of the last message. To move ahead, see skip.` + scop
 }
 
 // positions lists the positions in a topic, or all of them.
-func positions(ctx context.Context, o *database.Opened, topic string) (scope.Reply, error) {
+func positions(ctx context.Context, p *cli.Process, o *database.Opened, topic string) (scope.Reply, error) {
 	list, err := o.Positions(ctx, topic)
 	if err != nil {
 		return scope.Reply{}, err
 	}
+	tellOthersIf(ctx, p, o, len(list) == 0)
 	reply := scope.Reply{JSON: map[string]any{"positions": list}, Weight: len(list)}
 	if len(list) == 0 {
 		reply.Text = "no positions: only consumers of Kafka, NATS and Redis have any\n"

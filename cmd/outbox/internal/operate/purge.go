@@ -63,14 +63,14 @@ consumer outage.` + scope.ChangeHelp,
 			}
 			return s.Run(ctx, p, scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 				if *dryRun {
-					return wouldPurge(ctx, o, olderThan, *limit)
+					return wouldPurge(ctx, p, o, olderThan, *limit)
 				}
 				operator, err := by.as(o)
 				if err != nil {
 					return scope.Reply{}, err
 				}
 				if *inbox {
-					return purgeInbox(ctx, operator, olderThan, *limit)
+					return purgeInbox(ctx, p, o, operator, olderThan, *limit)
 				}
 				return purge(ctx, p, o, operator, olderThan, *limit)
 			}})
@@ -100,6 +100,7 @@ func purge(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.
 	if err != nil {
 		return scope.Reply{}, fmt.Errorf("%w (%s purged before)", err, cli.Messages(n))
 	}
+	tellOthersIf(ctx, p, box, n+kept.Dropped == 0)
 	if !kept.Partitioned {
 		return scope.Reply{JSON: map[string]int{"purged": n}, Text: cli.Messages(n) + " purged\n", Weight: n}, nil
 	}
@@ -110,7 +111,7 @@ func purge(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.
 	}, nil
 }
 
-func wouldPurge(ctx context.Context, o *database.Opened, olderThan time.Duration, limit int) (scope.Reply, error) {
+func wouldPurge(ctx context.Context, p *cli.Process, o *database.Opened, olderThan time.Duration, limit int) (scope.Reply, error) {
 	var n, most int
 	if err := new(batchsize.Size).Do(ctx, engine.Of(o), outbox.DefaultCount, func(size int) (err error) {
 		most = size
@@ -119,6 +120,7 @@ func wouldPurge(ctx context.Context, o *database.Opened, olderThan time.Duration
 	}); err != nil {
 		return scope.Reply{}, o.Failed("purge", err)
 	}
+	tellOthersIf(ctx, p, o, n == 0)
 	what := cli.Messages(n)
 	switch {
 	case limit > 0 && limit <= n:
@@ -129,7 +131,7 @@ func wouldPurge(ctx context.Context, o *database.Opened, olderThan time.Duration
 	return scope.Reply{JSON: map[string]int{"would_be_purged": n}, Text: what + " would be purged\n", Weight: n}, nil
 }
 
-func purgeInbox(ctx context.Context, o *outbox.Operator, olderThan time.Duration, limit int) (scope.Reply, error) {
+func purgeInbox(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.Operator, olderThan time.Duration, limit int) (scope.Reply, error) {
 	n, err := o.PurgeInbox(ctx, olderThan, limit)
 	switch {
 	case err != nil && n > 0:
@@ -137,5 +139,6 @@ func purgeInbox(ctx context.Context, o *outbox.Operator, olderThan time.Duration
 	case err != nil:
 		return scope.Reply{}, err
 	}
+	tellOthersIf(ctx, p, box, n == 0)
 	return scope.Reply{JSON: map[string]int{"purged": n}, Text: fmt.Sprintf("inbox entries purged: %d\n", n), Weight: n}, nil
 }

@@ -29,6 +29,7 @@ func (r repair) run(ctx context.Context, p *cli.Process, o *database.Opened) (sc
 	known := r.selection.Notes()
 	notes := tell(p, o, slices.Concat(r.notes, known))
 	selected := r.selection.Len()
+	tellOthersIf(ctx, p, o, selected == 0)
 	if r.dryRun {
 		return r.reply("would be "+r.done, selected, selected, notes), nil
 	}

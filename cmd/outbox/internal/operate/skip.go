@@ -62,7 +62,7 @@ func decision(decide func(*outbox.Operator, context.Context, string) (int, error
 			}
 			j := scope.Job{Changes: !*dryRun, AsJSON: *asJSON}
 			j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
-				reply, err := positions(ctx, o, *topic)
+				reply, err := positions(ctx, p, o, *topic)
 				if err == nil && reply.Weight == 0 {
 					return scope.Reply{}, errors.New(o.Address("no position matches: `outbox positions` lists them"))
 				}
@@ -77,11 +77,12 @@ func decision(decide func(*outbox.Operator, context.Context, string) (int, error
 				if err != nil {
 					return scope.Reply{}, err
 				}
+				tellOthersIf(ctx, p, o, n == 0)
 				if n == 0 {
 					return scope.Reply{}, errors.New("no position waits for a decision: to read older messages, move the group back with the broker's tools")
 				}
 				p.Tell("%s\n", done)
-				return positions(ctx, o, *topic)
+				return positions(ctx, p, o, *topic)
 			}
 			return s.Run(ctx, p, j)
 		}
