@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 func TestMain(m *testing.M) {
@@ -18,5 +19,5 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	m.Run()
+	optin.Main(m)
 }
