@@ -2,6 +2,7 @@ package operate
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -79,6 +80,7 @@ func (r *editRequest) editListing(ctx context.Context, p *cli.Process, o *databa
 	p.Progress().Show("reading the listing …")
 	edit, err := r.selectListing(ctx, o, in)
 	p.Progress().Clear()
+	tellOthersIf(ctx, p, o, errors.Is(err, outbox.ErrNotDead))
 	if err != nil {
 		return err
 	}

@@ -130,6 +130,7 @@ func (r *editRequest) edit(ctx context.Context, p *cli.Process, o *database.Open
 	if err != nil {
 		return err
 	}
+	tellOthersIf(ctx, p, o, old == nil)
 	old = cmp.Or(old, new(outbox.Parked)) // the selection will say where the message is
 	payload, err := input.Payload(file, old.ContentType, old.Payload)
 	if err != nil {

@@ -158,6 +158,7 @@ func findKeyJob(key string, limit int, payload, asJSON bool) scope.Job {
 
 // lastOf returns the reply of a [listJob] that has found the last of total messages.
 func lastOf(ctx context.Context, p *cli.Process, o *database.Opened, found []foundMessage, total int, payload bool) scope.Reply {
+	tellOthersIf(ctx, p, o, total == 0)
 	r := scope.Reply{JSON: map[string]any{"messages": found, "total": total}, Rows: foundRows(ctx, p, o, found, payload), Weight: total}
 	if total > len(found) {
 		r.Text = fmt.Sprintf("\nthese are the last %d of %s: %s--limit 0 lists all\n", len(found), cli.Messages(total), o.Selector())
@@ -256,13 +257,16 @@ func findJob(ids []uuid.UUID, payload, asJSON bool) scope.Job {
 
 func findMessages(ctx context.Context, p *cli.Process, o *database.Opened, ids []uuid.UUID, payload bool) (scope.Reply, error) {
 	found, receipts := []foundMessage{}, statusreport.ReadReceipts(ctx, o.Outbox, ids)
+	missing := false
 	for _, id := range ids {
 		list, err := lookUp(ctx, o, id, payload)
 		if err != nil {
 			return scope.Reply{}, err
 		}
 		found = append(found, list...)
+		missing = missing || len(list) == 0
 	}
+	tellOthersIf(ctx, p, o, missing)
 	result := map[string]any{"messages": found}
 	r := scope.Reply{JSON: result, Rows: foundRows(ctx, p, o, found, payload), Weight: len(found)}
 	if receipts.Consumer == "" {

@@ -116,6 +116,7 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 	if err != nil {
 		return scope.Reply{}, err
 	}
+	tellOthersIf(ctx, p, o, len(list) == 0)
 	var next *int64
 	if len(list) > limit {
 		list = list[:limit]

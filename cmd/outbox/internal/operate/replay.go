@@ -158,6 +158,7 @@ func (r repair) replayUncounted(ctx context.Context, p *cli.Process, o *database
 	if err != nil {
 		return scope.Reply{}, err
 	}
+	tellOthersIf(ctx, p, o, n == 0)
 	return r.reply(r.done, n, n, nil), nil
 }
 

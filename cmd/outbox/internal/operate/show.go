@@ -53,8 +53,9 @@ log has earlier ones.` + scope.Help,
 
 func showJob(id uuid.UUID, payload, raw, asJSON bool) scope.Job {
 	j := scope.Job{AsJSON: asJSON, List: []string{}}
-	j.Do = func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
+	j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 		found, err := lookUp(ctx, o, id, payload || raw)
+		tellOthersIf(ctx, p, o, err == nil && len(found) == 0)
 		if len(found) == 0 {
 			return scope.Reply{}, err
 		}
