@@ -44,7 +44,8 @@ func withPublished(t *testing.T, n int) *outbox.Outbox {
 	_, err := o.DB().ExecContext(t.Context(), `
 		WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?1)
 		INSERT INTO outbox_done (done_at, lane, seq, id, topic, type, content_type, headers, created_at, replay, attempts, outcome)
-		SELECT i, 0, i, CAST(printf('%016d', i) AS BLOB), 'orders', iif(i IN (1, ?1), 'rare', 'usual'), '', '{}', i, 0, 1, 'published' FROM n`, n)
+		SELECT i, 0, i, CAST(printf('%016d', i) AS BLOB), 'orders', iif(i IN (1, ?1), 'rare', 'usual'), '', '{}', i, 0, 1, 'published' FROM n
+		ORDER BY i DESC`, n) // pos need not rise with the time
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,6 +88,9 @@ func TestReplayOfRareTypeFitsTheServersLimit(t *testing.T) {
 		if n != want || err != nil {
 			t.Errorf("Replayable with the limit %d = %d, %v; want %d", limit, n, err, want)
 		}
+	}
+	if n, err := o.Replayable(t.Context(), outbox.Filter{All: true}, 0); n != rows || err != nil {
+		t.Errorf("Replayable of all = %d, %v; want %d", n, err, rows)
 	}
 }
 

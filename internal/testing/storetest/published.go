@@ -7,6 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
 )
@@ -129,6 +130,8 @@ func testFindPublished(f *Fixture) {
 			f.Is("published with "+filter.String(), find(filter, outbox.FindOptions{}), want)
 		}
 	}
+	f.Settle(lease, dialect.Settlement{Failed: []dialect.Failure{{Ref: f.Ref("z"), Reason: frozen.BacklogText}}}) // only set aside
+	f.Settle(lease, dialect.Settlement{Archive: true, PublishedParked: f.ParkedRefs("z")})
 	f.Is("failed", find(outbox.Filter{}, outbox.FindOptions{Failed: true}), "[w]")
 }
 

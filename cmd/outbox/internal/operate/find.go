@@ -219,6 +219,7 @@ func findPublishedJob(f *doneFlags, opts outbox.FindOptions, payload, asJSON boo
 				found = append(found, foundOf(m.ID, m.Standing, contentOf(c)))
 			}
 		}
+		tellOthersIf(ctx, p, o, len(found) == 0)
 		result := map[string]any{"messages": found, "next_after": nil}
 		r := scope.Reply{JSON: result, Rows: foundRows(ctx, p, o, found, payload), Weight: len(found)}
 		if next != "" {
