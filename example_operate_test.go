@@ -5,10 +5,11 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -43,20 +44,16 @@ func requeueOrders(ctx context.Context, box *outbox.Outbox) (int, error) {
 	return operator.Requeue(ctx, outbox.Filter{Topic: "orders"}, 0) // 0 means no limit
 }
 
-func listOrders(ctx context.Context, box *outbox.Outbox, w io.Writer) error {
+func listOrders(ctx context.Context, box *outbox.Outbox, review func(uuid.UUID, []byte)) error {
 	filter := outbox.Filter{Topic: "orders", Since: 12 * time.Hour}
-	opts := outbox.FindOptions{Limit: 100}
+	opts := outbox.FindOptions{Limit: 100, Payload: true}
 	for {
 		page, next, err := box.FindPublished(ctx, filter, opts)
 		if err != nil {
 			return err
 		}
 		for _, m := range page {
-			content, _, err := box.Content(ctx, m.ID, true) // with the payload
-			if err != nil {
-				return err
-			}
-			fmt.Fprintln(w, m.ChangedAt(), m.ID, string(content.Payload))
+			review(m.ID, m.Payload)
 		}
 		if next == "" {
 			return nil
@@ -73,9 +70,9 @@ func TestListOrders(t *testing.T) {
 	}
 	deliver(t.Context(), box, func(relay.Message) error { return nil })
 	var b strings.Builder
-	err := listOrders(t.Context(), box, &b)
-	if n := strings.Count(b.String(), " {}\n"); n != 101 || err != nil {
-		t.Errorf("listOrders printed %d payloads and returned %v, want 101", n, err)
+	err := listOrders(t.Context(), box, func(_ uuid.UUID, payload []byte) { b.Write(payload) })
+	if n := strings.Count(b.String(), "{}"); n != 101 || err != nil {
+		t.Errorf("listOrders found %d payloads and returned %v, want 101", n, err)
 	}
 }
 

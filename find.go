@@ -109,17 +109,20 @@ func (o *Outbox) findUnsent(ctx context.Context, state string, f Filter, limit i
 	return ids, total, nil
 }
 
-// PublishedMessage is a published message without its content, which [Outbox.Content] returns on request.
+// PublishedMessage is a message as it was published.
 // ChangedAt is the time of the publish. Reason is the last error before it; earlier errors are not kept.
 type PublishedMessage struct {
 	ID uuid.UUID
 	Standing
+	Content
 }
 
 // FindOptions configures [Outbox.FindPublished].
 type FindOptions struct {
 	// Failed selects only the messages that have a last error.
 	Failed bool
+	// Payload also reads the payloads.
+	Payload bool
 	// Limit is the size of a page. Zero means no limit.
 	Limit int
 	// After is the position that the previous page returned. The filter must be the same, except that the
@@ -149,19 +152,26 @@ func (o *Outbox) FindPublished(ctx context.Context, f Filter, opts FindOptions) 
 	if err != nil {
 		return nil, "", o.wrap("find", err)
 	}
+	contents, err := source.DoneContents(ctx, rows, opts.Payload)
+	if err != nil {
+		return nil, "", o.wrap("find", err)
+	}
 	for i := range rows {
-		list = append(list, publishedOf(&rows[i]))
+		r := &rows[i]
+		if content, kept := contents[r.Pos]; kept {
+			list = append(list, PublishedMessage{ID: r.ID, Standing: doneStanding(r), Content: content})
+		}
 	}
 	return list, next, nil
 }
 
-func publishedOf(r *selection.Row) PublishedMessage {
+func doneStanding(r *selection.Row) Standing {
 	now, created := time.UnixMicro(r.Now), time.UnixMicro(r.Created).UTC()
-	return PublishedMessage{r.ID, Standing{
+	return Standing{
 		State: r.State, Lane: r.Lane, Seq: r.Seq, Topic: r.Topic, Key: r.Key, Type: r.Type,
 		Attempts: r.Attempts, Replay: r.Replay, Reason: r.Reason,
 		CreatedAt: created, Age: now.Sub(created), Since: now.Sub(time.UnixMicro(r.At)),
-	}}
+	}
 }
 
 // beginFind validates a search for the done messages in a state, and fixes its times.

@@ -37,7 +37,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		Untrigger: func(t sqlmove.Trigger) string { return "DROP TRIGGER IF EXISTS " + t.Qualified },
 		Needless:  func(err error) bool { return hasNumber(err, 1359) }, // ER_TRG_ALREADY_EXISTS
 
-		Never: "TIMESTAMP'2200-01-01 00:00:00'", Length: "OCTET_LENGTH", Rows: 100,
+		Never: "TIMESTAMP'2200-01-01 00:00:00'", Rows: 100,
 		// Set this column explicitly. The move's trigger would make its default wrong; see failSQL.
 		Scheduled: "scheduled",
 

@@ -26,7 +26,8 @@ func (s *store) SQL() optional.SQL {
 		Time:   func(mark string) string { return epoch + " + INTERVAL " + mark + " MICROSECOND" },
 
 		ID: "t.id", Key: "t.{key}", State: "t.state", BinaryReason: true, Content: "lane, " + content,
-		Erase: `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
+		Length: "OCTET_LENGTH",
+		Erase:  `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
 		Held: func(insert func(columns, values string) error) error {
 			err := insert("state, scheduled", "'held', NULL")
 			if lacksColumn(err) { // before schema 5

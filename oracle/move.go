@@ -39,10 +39,9 @@ LOB (state) STORE AS (NOCACHE LOGGING)`},
 		Untrigger: func(t sqlmove.Trigger) string { return "DROP TRIGGER " + t.Qualified },
 		Needless:  func(err error) bool { return hasCode(err, 4080) }, // no such trigger
 
-		Never:  "TIMESTAMP '2200-01-01 00:00:00'",
-		Length: "DBMS_LOB.GETLENGTH", AnyLane: "t.lane IN (SELECT lane FROM {lane})",
-		Payload: "CASE WHEN t.payload_empty = 1 OR DBMS_LOB.GETLENGTH(t.payload) > 0 THEN 1 END",
-		Arg:     moveArg, Rows: 1, NullHeaders: noHeaders,
+		Never:   "TIMESTAMP '2200-01-01 00:00:00'",
+		AnyLane: "t.lane IN (SELECT lane FROM {lane})",
+		Arg:     moveArg, Rows: 1,
 		Value: func(c sqlmove.Column, mark string) string {
 			switch {
 			case c.Name == "available_at":

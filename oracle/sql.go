@@ -27,8 +27,10 @@ func (s *store) SQL() optional.SQL {
 		Time:   func(mark string) string { return strings.Replace(instant, "?", mark, 1) },
 
 		ID: "t.id", Key: "t.key", Content: content, BinaryReason: true,
-		State: "CASE t.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END",
-		Erase: `payload = NULL, payload_empty = 0, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
+		State:  "CASE t.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END",
+		Length: "DBMS_LOB.GETLENGTH", NullHeaders: noHeaders,
+		Payload: "CASE WHEN t.payload_empty = 1 OR DBMS_LOB.GETLENGTH(t.payload) > 0 THEN 1 END",
+		Erase:   `payload = NULL, payload_empty = 0, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
 		Held: func(insert func(columns, values string) error) error { return insert("state", strconv.Itoa(held)) },
 		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
 			w := s.filters().Of(table, f)

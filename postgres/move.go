@@ -57,9 +57,9 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		},
 		Untrigger: untrigger,
 
-		Never:  "timestamptz '2200-01-01 00:00:00+00'",
-		Length: "octet_length", AnyLane: "t.lane = ANY (ARRAY(SELECT lane FROM {lane}))",
-		Value: moveValue, Arg: sqlmove.TextAsString, Rows: 50,
+		Never:   "timestamptz '2200-01-01 00:00:00+00'",
+		AnyLane: "t.lane = ANY (ARRAY(SELECT lane FROM {lane}))",
+		Value:   moveValue, Arg: sqlmove.TextAsString, Rows: 50,
 		Insert: func(into string, rows []string, _ bool) string {
 			return into + " OVERRIDING SYSTEM VALUE VALUES " + strings.Join(rows, ", ")
 		},

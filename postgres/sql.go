@@ -32,7 +32,8 @@ func (s *store) SQL() optional.SQL {
 		},
 
 		ID: "uuid_send(t.id)", Key: "t.key", State: "t.state", Blocking: "blocking", Content: "lane, " + content,
-		Erase: `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: `headers <> ` + erased,
+		Length: "octet_length",
+		Erase:  `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: `headers <> ` + erased,
 		Held: func(insert func(columns, values string) error) error { return insert("state", "'held'") },
 		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
 			w := s.filters().Of(table, f)

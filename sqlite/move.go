@@ -27,7 +27,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		},
 		Untrigger: func(t sqlmove.Trigger) string { return "DROP TRIGGER IF EXISTS " + t.Qualified },
 
-		Never: "unixepoch('2200-01-01') * 1000000", Length: "octet_length", Arg: sqlmove.TextAsString, Rows: 20,
+		Never: "unixepoch('2200-01-01') * 1000000", Arg: sqlmove.TextAsString, Rows: 20,
 
 		LastSeq: func(ctx context.Context) (last int64, err error) {
 			err = db.QueryRowContext(ctx, s.sql.counter, s.bare("{ready}"), 0, 0).Scan(&last, new(int64), new(int64))

@@ -38,7 +38,8 @@ func (s *store) SQL() optional.SQL {
 		Expand: s.name, Limit: "SELECT %s LIMIT %d", Now: now, Micros: same, Time: same,
 
 		ID: "t.id", Key: "t.key", State: "t.state", Content: content, Where: s.where,
-		Erase: `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
+		Length: "octet_length",
+		Erase:  `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
 		Held: func(insert func(columns, values string) error) error { return insert("state", "'held'") },
 
 		After: map[dialect.Table]string{

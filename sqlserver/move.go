@@ -36,11 +36,11 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		},
 		Untrigger: func(t sqlmove.Trigger) string { return "DROP TRIGGER IF EXISTS " + t.Qualified },
 
-		Never:  "CAST('2200-01-01T00:00:00' AS datetime2(6))",
-		Length: "DATALENGTH", AnyLane: "t.lane IN (SELECT lane FROM {lane})",
-		Extra: map[dialect.Table][]sqlmove.Column{dialect.InboxTable: inboxKey, dialect.ParkedTable: {twin}},
-		Order: map[dialect.Table][]sqlmove.Column{dialect.InboxTable: inboxKey},
-		Rows:  20,
+		Never:   "CAST('2200-01-01T00:00:00' AS datetime2(6))",
+		AnyLane: "t.lane IN (SELECT lane FROM {lane})",
+		Extra:   map[dialect.Table][]sqlmove.Column{dialect.InboxTable: inboxKey, dialect.ParkedTable: {twin}},
+		Order:   map[dialect.Table][]sqlmove.Column{dialect.InboxTable: inboxKey},
+		Rows:    20,
 		// Each row has its own statement, because a VALUES list may get its identity values in any order. The SET lasts
 		// only for this call.
 		Insert: func(into string, rows []string, numbered bool) string {

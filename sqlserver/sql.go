@@ -25,7 +25,8 @@ func (s *store) SQL() optional.SQL {
 		Expand: s.name, Mark: "@p", As: "AS ", Limit: "SELECT TOP (%[2]d) %[1]s", Now: now, Micros: micros1970, Time: since,
 
 		ID: "t.id", Key: "t.[key]", State: "t.state", Content: content, BinaryReason: true,
-		Erase: `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
+		Length: "DATALENGTH",
+		Erase:  `payload = NULL, headers = ` + erased + `, reason = ` + erased, NotErased: notErased,
 		Held: func(insert func(columns, values string) error) error { return insert("state, twin", "'held', seq") },
 		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
 			w := s.filters().Of(table, f)

@@ -427,7 +427,7 @@ func TestFindExpired(t *testing.T) {
 		}
 		s.Says(cli.ExitOK, "find --state expired --limit 1", "expired", "second b u", "the last 1 of 2 messages")
 		s.Says(cli.ExitUsage, "find --state dead", "use published, expired or discarded")
-		s.Says(cli.ExitUsage, "find --topic a", "are for --state expired")
+		s.Says(cli.ExitUsage, "find --topic a", "are for --state published, expired or discarded")
 		s.Says(cli.ExitUsage, "find --state expired --key k", "only one of them")
 		s.Says(cli.ExitOK, "replay --state discarded --new-ids --dry-run", "3 messages")
 		s.Says(cli.ExitOK, "replay --state expired --new-ids", "2 messages replayed")

@@ -38,6 +38,8 @@ type SQL struct {
 	// converts a placeholder with microseconds to a time.
 	Now          string
 	Micros, Time func(string) string
+	// Length is the function that counts a value's bytes.
+	Length string
 	// Source, if set, rewrites the query of an INSERT into the given columns.
 	Source func(columns, query string) string
 
@@ -49,6 +51,10 @@ type SQL struct {
 	Blocking string
 	// Content lists the columns that all three tables of messages have, separated by ", ". It may leave out seq and replay.
 	Content string
+	// Payload is for a server that stores an empty payload as NULL. It selects NULL only if the row t has no payload.
+	Payload string
+	// NullHeaders is the value that a NULL in the headers column represents.
+	NullHeaders string
 	// BinaryReason is set if a reason is passed as bytes.
 	BinaryReason bool
 	// Erase holds the assignments that erase a row. NotErased is the condition that a row has its

@@ -102,6 +102,11 @@ SELECT d.pos, d.headers FROM "SHOP"."OUTBOX_DONE" d WHERE 1 = 1
     AND (headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> HEXTORAW('657261736564'))
 
 -- repair --
+SELECT d.pos, d.content_type, COALESCE(DBMS_LOB.GETLENGTH(d.payload), 0), d.headers, CASE WHEN CASE WHEN d.payload_empty = 1 OR DBMS_LOB.GETLENGTH(d.payload) > 0 THEN 1 END IS NULL THEN 0 ELSE 1 END, d.payload FROM "SHOP"."OUTBOX_DONE" d WHERE 1 = 1
+    AND (d.id IN (:1))
+    AND (headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> HEXTORAW('657261736564')) FETCH FIRST 2147483647 ROWS ONLY
+
+-- repair --
 SELECT COALESCE(r.key_hash, 0), r.seq, 1 FROM "SHOP"."OUTBOX" r WHERE 1 = 1 AND lane = :1 AND seq > :2 ORDER BY r.lane, r.seq FETCH FIRST 9 ROWS ONLY
 
 -- repair --

@@ -112,6 +112,11 @@ SELECT d.pos, d.headers FROM [shop].[outbox_done] AS d WHERE 1 = 1
       AND headers <> 0x657261736564
 
 -- repair --
+SELECT TOP (2147483647) d.pos, d.content_type, COALESCE(DATALENGTH(d.payload), 0), d.headers, CASE WHEN d.payload IS NULL THEN 0 ELSE 1 END, d.payload FROM [shop].[outbox_done] AS d WHERE 1 = 1
+      AND d.id IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(@p1) WITH (id varchar(32) '$.i') AS i)
+      AND headers <> 0x657261736564
+
+-- repair --
 SELECT TOP (9) COALESCE(r.key_hash, 0), r.seq, 1 FROM [shop].[outbox] AS r WITH (READPAST, ROWLOCK, READCOMMITTEDLOCK) WHERE 1 = 1 AND lane = @p1 AND seq > @p2 ORDER BY r.lane, r.seq
 
 -- repair --

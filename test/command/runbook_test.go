@@ -83,6 +83,8 @@ func TestRunbookIncident(t *testing.T) {
 	book.follow(shop, "")
 	await.True(t, "nothing is shelved", func() bool { return shop.Status("shelved") == 0 })
 	book.follow(shop, "")
+	billing.Says(0, "replay --key cy", "1 message replayed") // it is skipped, and must not be corrected twice
+	billing.awaitRow("the replay", "SELECT 1 FROM billing_done WHERE replay = 1")
 	wantApplied := fmt.Sprintf("%q,\"cy\",-1\n", applied)
 	wantSent := fmt.Sprintf("%s%q,\"ann\",-3\n%q,\"ann\",-4\n", wantApplied, wrong[0], wrong[1])
 	if got := book.follow(shop, ""); got != wantSent {

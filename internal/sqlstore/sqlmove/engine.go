@@ -38,16 +38,10 @@ type Engine struct {
 	// AnyLane is a condition that makes the server search the ready table's primary key once for each t.lane.
 	// It is empty if an index orders that table by seq alone.
 	AnyLane string
-	// Length is the function that counts a value's bytes.
-	Length string
 	// Value converts a placeholder to the column's type. The default converts only times.
 	Value func(c Column, mark string) string
 	// Arg, if set, prepares an argument for the driver.
 	Arg func(c Column, value any) any
-	// Payload is for a server that stores an empty payload as NULL. It selects NULL only if the row t has no payload.
-	Payload string
-	// NullHeaders is the value that a NULL in the headers column represents.
-	NullHeaders string
 	// Extra lists columns that only this engine has. Order replaces a table's unique order.
 	Extra, Order map[dialect.Table][]Column
 	// Scheduled, if set, names a column of parked that is 1 for a scheduled row and NULL for

@@ -1,4 +1,4 @@
-// Package sqlrepair lists messages without their content, and returns discarded ones to their place, in SQL databases.
+// Package sqlrepair lists messages, and returns discarded ones to their place, in SQL databases.
 package sqlrepair
 
 import (

@@ -113,6 +113,7 @@ func (f *Fixture) CheckRoundTrip(messages ...dialect.Message) {
 	check("due", true, func(rows []dialect.Ref) dialect.Settlement {
 		return dialect.Settlement{Archive: true, PublishedParked: rows}
 	})
+	f.checkPublished(messages)
 	f.Is("replayed", fmt.Sprint(f.Store.Replay(f.Context(), f.DB, all, nil, 99)), fmt.Sprint(len(messages), " <nil> <nil>"))
 	for i := range messages {
 		messages[i].Replay++

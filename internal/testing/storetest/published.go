@@ -2,6 +2,8 @@ package storetest
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -133,6 +135,36 @@ func testFindPublished(f *Fixture) {
 	f.Settle(lease, dialect.Settlement{Failed: []dialect.Failure{{Ref: f.Ref("z"), Reason: frozen.BacklogText}}}) // only set aside
 	f.Settle(lease, dialect.Settlement{Archive: true, PublishedParked: f.ParkedRefs("z")})
 	f.Is("failed", find(outbox.Filter{}, outbox.FindOptions{Failed: true}), "[w]")
+}
+
+// checkPublished checks that the list of published messages has exactly these, each with its content.
+func (f *Fixture) checkPublished(messages []dialect.Message) {
+	f.Helper()
+	for _, payload := range []bool{false, true} {
+		list, _, err := f.bound().FindPublished(f.Context(), outbox.Filter{}, outbox.FindOptions{Payload: payload})
+		f.OK(err)
+		f.Is("published messages", len(list), len(messages))
+		for _, m := range messages {
+			want := dialect.Content{ContentType: m.ContentType, Headers: m.Headers, Size: int64(len(m.Payload))}
+			if payload {
+				want.Payload = m.Payload
+			}
+			f.Is("the content of "+m.Topic+" is listed", slices.ContainsFunc(list, func(p outbox.PublishedMessage) bool {
+				return p.ID == m.ID && p.Topic == m.Topic && reflect.DeepEqual(p.Content, want)
+			}), true)
+		}
+	}
+}
+
+// Each copy of an id is listed with its own payload.
+func testPublishedContent(f *Fixture) {
+	x := Message("x", "")
+	y, z := withID(x.ID, Message("y", "")), withID(x.ID, Message("z", ""))
+	x.Payload, y.Payload, z.Payload = []byte("wrong"), []byte("edited"), []byte("edited again")
+	f.publishAgo(2, x)
+	f.publishAgo(1, y)
+	f.Insert(z)
+	f.checkPublished([]dialect.Message{x, y})
 }
 
 // Find gives the times that are stored.

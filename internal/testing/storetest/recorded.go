@@ -48,6 +48,8 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	rows(tables.Head(ctx, lane, 1))
 	_, err = tables.Deadlines(ctx, [][16]byte{delayed.ID})
 	f.OK(err)
+	_, err = tables.DoneContents(ctx, [][16]byte{delayed.ID}, true)
+	f.OK(err)
 	_, err = tables.TallyReady(ctx, lane, 0, 9)
 	f.OK(err)
 	_, err = tables.TallyParked(ctx, lane, []int64{1, 2})

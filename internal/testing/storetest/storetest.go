@@ -101,6 +101,7 @@ var tests = []test{
 	{"ReplayInWindows", testReplayInWindows},
 	{"ListInWindows", testListInWindows},
 	{"FindPublished", testFindPublished},
+	{"PublishedContent", testPublishedContent},
 	{"ClockTimes", testClockTimes},
 	{"Purge", testPurge},
 	{"ClaimPurge", testClaimPurge},

@@ -26,9 +26,8 @@ var Find = cli.Command{
 Prints the state and times of messages, whether they still wait or are done
 (published, discarded or expired). Times are in UTC, by the database's clock. Only a
 message's last error is kept. A replayed message has an entry for each time it was
-done, each with the content of its latest copy. A message that is not found was never
-committed here, was published without retention, or was purged. Payloads are shown
-only with --payload.
+done. A message that is not found was never committed here, was published without
+retention, or was purged. Payloads are shown only with --payload.
 
 With --id, the latest state comes first. With --key, which must match exactly, it
 lists the key's last messages in their order. That reads all parked and done
@@ -37,7 +36,8 @@ messages, in short steps and without a time limit.
 With --state published it lists what was published, or handled by a consumer, oldest
 first and a page at a time. Give --since to skip older messages. --failed selects
 those that failed before they succeeded; outbox parked lists those that still fail.
-Erased messages are left out.
+Erased messages are left out. Only this list has each payload as it went out; the
+others have that of the id's latest copy, which may have been edited after a replay.
 
 With --state expired it lists the messages that expired last, oldest first. That
 reads all done messages in short steps, or those of the time that --since gives.
@@ -201,6 +201,7 @@ func findPublishedJob(f *doneFlags, opts outbox.FindOptions, payload, asJSON boo
 	j := listJob(payload, asJSON)
 	j.Long = true
 	j.End = scope.IfNoRows("no published message matches; they are listed only until they are purged")
+	opts.Payload = payload
 	if opts.After != "" {
 		j.Position = "after"
 	}
@@ -211,13 +212,7 @@ func findPublishedJob(f *doneFlags, opts outbox.FindOptions, payload, asJSON boo
 		}
 		found := []foundMessage{}
 		for _, m := range list {
-			c, kept, err := o.Content(ctx, m.ID, payload)
-			if err != nil {
-				return scope.Reply{}, err
-			}
-			if kept {
-				found = append(found, foundOf(m.ID, m.Standing, contentOf(c)))
-			}
+			found = append(found, foundOf(m.ID, m.Standing, contentOf(m.Content)))
 		}
 		tellOthersIf(ctx, p, o, len(found) == 0)
 		result := map[string]any{"messages": found, "next_after": nil}
