@@ -790,12 +790,12 @@ const chosenToReplay = `
     WHERE (d.done_at, d.pos) > (timestamptz 'epoch' + $1::bigint * interval '1 microsecond', $2::bigint)
       AND d.done_at < timestamptz 'epoch' + $6::bigint * interval '1 microsecond'{filter}
       -- Take only an id's newest row, so that it is replayed once. Skip an id that was done
-      -- again since the replay began.
+      -- again since the replay began. IS TRUE leaves the planner only the index on id.
       AND NOT EXISTS (
         SELECT FROM {done} AS n
-        WHERE n.id = d.id AND (n.done_at, n.pos) > (d.done_at, d.pos)
+        WHERE n.id = d.id AND ((n.done_at, n.pos) > (d.done_at, d.pos)
           AND (n.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'
-            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond'))
+            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond')) IS TRUE)
     ORDER BY d.done_at, d.pos
     LIMIT $4::bigint`
 

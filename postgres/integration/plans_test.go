@@ -76,3 +76,27 @@ func TestStalePlanOfWatch(t *testing.T) {
 		}
 	})
 }
+
+// Without statistics, a step of a replay must still find an id's newer rows by the id.
+func TestReplayWithoutStatistics(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		const rows, matches = 100_000, 20
+		f.Exec(`ALTER TABLE {done} SET (autovacuum_enabled = false)`)
+		f.Exec(`INSERT INTO {done} (done_at, lane, seq, id, topic, type, content_type, headers, created_at, replay, attempts, outcome, payload)
+			SELECT timestamptz 'epoch' + n * interval '1 microsecond', 1, n, {uuid}, 't', 'y', '', '', now(), 0, 1, 'published', repeat('x', 200)::bytea
+			FROM generate_series(1, $1::int) AS n`, rows)
+		session, err := f.Single().Conn(t.Context())
+		f.OK(err)
+		defer session.Close()
+		at := dialect.Cursor{Edge: matches + 1, Until: rows + 1, Begun: rows + 1}
+		read, err := f.Resolved().Reads(t.Context(), session, "{done}", func() {
+			n, _, err := f.Store.Replay(t.Context(), session, dialect.Filter{Topic: "t", Type: "y", Outcome: dialect.Published}, &at, 500)
+			f.OK(err)
+			f.Is("replayed", n, matches)
+		})
+		f.OK(err)
+		if read > 50*matches {
+			t.Errorf("a step of %d messages read %d pages and rows", matches, read)
+		}
+	})
+}

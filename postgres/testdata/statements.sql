@@ -1653,9 +1653,9 @@ WITH batch AS MATERIALIZED (
       AND headers <> $14::text
       AND NOT EXISTS (
         SELECT FROM "Odd ""x"""."order_done" AS n
-        WHERE n.id = d.id AND (n.done_at, n.pos) > (d.done_at, d.pos)
+        WHERE n.id = d.id AND ((n.done_at, n.pos) > (d.done_at, d.pos)
           AND (n.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'
-            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond'))
+            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond')) IS TRUE)
     ORDER BY d.done_at, d.pos
     LIMIT $4::bigint
 ), replayed AS (
@@ -1693,9 +1693,9 @@ WITH batch AS MATERIALIZED (
       AND headers <> $14::text
       AND NOT EXISTS (
         SELECT FROM "Odd ""x"""."order_done" AS n
-        WHERE n.id = d.id AND (n.done_at, n.pos) > (d.done_at, d.pos)
+        WHERE n.id = d.id AND ((n.done_at, n.pos) > (d.done_at, d.pos)
           AND (n.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'
-            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond'))
+            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond')) IS TRUE)
     ORDER BY d.done_at, d.pos
     LIMIT $4::bigint
 ), last AS (
