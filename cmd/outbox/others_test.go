@@ -87,7 +87,7 @@ func TestEmptyResultsNameOtherOutboxes(t *testing.T) {
 	t.Parallel()
 	namesOthers(t, "", "audit", "audit --json", "requeue --all", "discard --all --dry-run", "undo --all", "replay --all --dry-run",
 		"erase --key k", "erase --key k --dry-run", "positions", "skip --all", "reread --all",
-		"purge --older-than 1h", "purge --older-than 1h --dry-run", "purge --older-than 720h --inbox",
+		"purge --older-than 1h --dry-run",
 		"resume --all", "pace --all --off", "expire --all --off", "pace --topic payments --rate 1")
 }
 
@@ -103,4 +103,10 @@ func TestResultsNameNoOtherOutbox(t *testing.T) {
 			t.Errorf("%s: %s", line, out)
 		}
 	}
+}
+
+func TestIdlePurgeIsSilent(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.OK("", "migrate", "--prefix", "billing")
+	hides(t, s.Says(cli.ExitOK, "purge --older-than 1h")+s.Says(cli.ExitOK, "purge --older-than 720h --inbox"), "billing")
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // leftTimeout bounds the look at the outboxes that stay behind.
-const leftTimeout = time.Minute
+const leftTimeout = 10 * time.Second
 
 // A leftOutbox is another outbox in the source's schema, which has not moved.
 type leftOutbox struct {

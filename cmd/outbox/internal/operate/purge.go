@@ -70,7 +70,7 @@ consumer outage.` + scope.ChangeHelp,
 					return scope.Reply{}, err
 				}
 				if *inbox {
-					return purgeInbox(ctx, p, o, operator, olderThan, *limit)
+					return purgeInbox(ctx, operator, olderThan, *limit)
 				}
 				return purge(ctx, p, o, operator, olderThan, *limit)
 			}})
@@ -100,7 +100,6 @@ func purge(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.
 	if err != nil {
 		return scope.Reply{}, fmt.Errorf("%w (%s purged before)", err, cli.Messages(n))
 	}
-	tellOthersIf(ctx, p, box, n+kept.Dropped == 0)
 	if !kept.Partitioned {
 		return scope.Reply{JSON: map[string]int{"purged": n}, Text: cli.Messages(n) + " purged\n", Weight: n}, nil
 	}
@@ -120,7 +119,7 @@ func wouldPurge(ctx context.Context, p *cli.Process, o *database.Opened, olderTh
 	}); err != nil {
 		return scope.Reply{}, o.Failed("purge", err)
 	}
-	tellOthersIf(ctx, p, o, n == 0)
+	tellOthersIf(ctx, p, o, n == 0) // a real purge stays silent, or cron would send mail
 	what := cli.Messages(n)
 	switch {
 	case limit > 0 && limit <= n:
@@ -131,7 +130,7 @@ func wouldPurge(ctx context.Context, p *cli.Process, o *database.Opened, olderTh
 	return scope.Reply{JSON: map[string]int{"would_be_purged": n}, Text: what + " would be purged\n", Weight: n}, nil
 }
 
-func purgeInbox(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.Operator, olderThan time.Duration, limit int) (scope.Reply, error) {
+func purgeInbox(ctx context.Context, o *outbox.Operator, olderThan time.Duration, limit int) (scope.Reply, error) {
 	n, err := o.PurgeInbox(ctx, olderThan, limit)
 	switch {
 	case err != nil && n > 0:
@@ -139,6 +138,5 @@ func purgeInbox(ctx context.Context, p *cli.Process, box *database.Opened, o *ou
 	case err != nil:
 		return scope.Reply{}, err
 	}
-	tellOthersIf(ctx, p, box, n == 0)
 	return scope.Reply{JSON: map[string]int{"purged": n}, Text: fmt.Sprintf("inbox entries purged: %d\n", n), Weight: n}, nil
 }
