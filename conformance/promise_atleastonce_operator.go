@@ -161,6 +161,7 @@ var findsEvery = Scenario{
 		if list, err := t.operator.Find(t.ctx, uuid.New()); err != nil || len(list) > 0 {
 			t.error("Find of an unused id returned %+v, %v; want nothing", list, err)
 		}
+		created := make(map[uuid.UUID]time.Time)
 		// found fails unless the message has rows in these states, latest first.
 		found := func(m outbox.Message, want ...outbox.Standing) {
 			list, err := t.operator.Find(t.ctx, m.ID)
@@ -179,6 +180,11 @@ var findsEvery = Scenario{
 					t.error("Find shows a %s message with seq %d; want 0 only if it is scheduled", l.State, l.Seq)
 				}
 				l.Seq = 0
+				if before, ok := created[m.ID]; ok && !l.CreatedAt.Equal(before) {
+					t.error("Find shows a %s message as created at %v, want %v as before", l.State, l.CreatedAt, before)
+				}
+				created[m.ID] = l.CreatedAt
+				l.CreatedAt = time.Time{}
 			}
 			for i := range want {
 				want[i].Topic, want[i].Type = m.Topic, m.Type

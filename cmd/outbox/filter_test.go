@@ -72,9 +72,9 @@ func TestOverriddenOrNeedlessFlagChangesNothing(t *testing.T) {
 func TestUnusedFilterIsRefused(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	for line, want := range map[string]string{
-		"find --key k --error e":                       "are for --state expired",
-		"find --key k --exact-error=":                  "are for --state expired",
-		"find --enqueued-since 1h " + someID:           "are for --state expired",
+		"find --key k --error e":                       "are for --state published, expired or discarded",
+		"find --key k --exact-error=":                  "are for --state published, expired or discarded",
+		"find --enqueued-since 1h " + someID:           "are for --state published, expired or discarded",
 		"discard --error a --exact-error a":            "either --error or --exact-error",
 		"discard --exact-error= --error a":             "either --error or --exact-error",
 		"discard --all --error=":                       "is empty",
@@ -85,7 +85,7 @@ func TestUnusedFilterIsRefused(t *testing.T) {
 		"requeue --since 1h":                           "with --enqueued-since",
 		"discard --until 1h":                           "and --older-than",
 		"parked --state ready":                         "are not listed",
-		"find --key k --type t":                        "are for --state expired",
+		"find --key k --type t":                        "are for --state published, expired or discarded",
 		"show " + someID + " 1" + someID[1:]:           "give --id once",
 	} {
 		s.Says(cli.ExitUsage, line, want)
