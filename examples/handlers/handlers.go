@@ -81,6 +81,9 @@ func handleReminders(billing *consumer.Consumer) {
 		}
 		request.Header.Set("Idempotency-Key", consumer.Message(ctx).ID.String())
 		answer, err := http.DefaultClient.Do(request)
+		if err != nil && ctx.Err() != nil {
+			return err // a timeout must use an attempt, or a slow call repeats for ever
+		}
 		if err != nil {
 			return consumer.Unavailable(err)
 		}

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"net/http"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
@@ -22,5 +24,28 @@ func TestOrderCreatesAnInvoice(t *testing.T) {
 	}
 	if sent := outboxtest.Published(t, box); len(sent) != 1 || sent[0].Type != InvoiceCreated.Type {
 		t.Errorf("got %v, want one new invoice", sent)
+	}
+}
+
+// A slowMailer never answers.
+type slowMailer struct{}
+
+func (slowMailer) RoundTrip(r *http.Request) (*http.Response, error) {
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}
+
+func TestSlowReminderBecomesADeadLetter(t *testing.T) {
+	http.DefaultClient.Transport = slowMailer{}
+	defer func() { http.DefaultClient.Transport = nil }()
+	box := outboxtest.New(t, outbox.Config{})
+	billing := outboxtest.NewConsumer(t, box, consumer.Config{Name: "billing"})
+	handleReminders(billing)
+	billing.Configure(ReminderDue.Type, consumer.Settings{Timeout: 100 * time.Millisecond, MaxAttempts: 2})
+
+	due, _ := ReminderDue.Message("order-1", Order{ID: 1})
+	err := outboxtest.Deliver(t.Context(), billing, due)
+	if s, _ := billing.Outbox().Stats(t.Context()); s.Dead != 1 {
+		t.Errorf("got %d dead letters and %v, want one", s.Dead, err)
 	}
 }
