@@ -11,7 +11,8 @@ import (
 )
 
 // verdict converts an HTTP response into the message's result: nil, or an error classified for the relay.
-func verdict(answer *http.Response) error {
+// It shortens a Retry-After to longest.
+func verdict(answer *http.Response, longest time.Duration) error {
 	status := answer.StatusCode
 	if status >= 200 && status < 300 {
 		return nil
@@ -24,7 +25,7 @@ func verdict(answer *http.Response) error {
 		err = fmt.Errorf("%w: %s", err, remedy)
 	}
 	gateway := status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
-	delay := retryAfter(answer.Header, time.Now())
+	delay := retryAfter(answer.Header, time.Now(), longest)
 	if delay > 0 {
 		err = relay.RetryAfter(fmt.Errorf("%w (Retry-After %v)", err, delay), delay)
 	}
@@ -83,10 +84,9 @@ func remedy(status int) string {
 	return ""
 }
 
-// retryAfter returns the delay that a response requests, or 0. A date is relative to the
+// retryAfter returns the delay that a response requests, up to most, or 0. A date is relative to the
 // response's Date header, since clocks may differ.
-func retryAfter(h http.Header, now time.Time) time.Duration {
-	const most = 365 * 24 * time.Hour
+func retryAfter(h http.Header, now time.Time, most time.Duration) time.Duration {
 	text := strings.TrimSpace(h.Get("Retry-After"))
 	if text == "" {
 		return 0

@@ -28,7 +28,8 @@ type Endpoint struct {
 // If lookup returns [ErrGone], the message is dead at once. Any other error, or an invalid secret, is [relay.Backpressure]:
 // the topic waits, and loses no attempts. Errors are logged and stored, so they must hold no URL or secret.
 //
-// A topic may move to another host, but lookup must not alternate between hosts.
+// A topic may move to another host, but lookup must not alternate between hosts. The relay looks nothing up while a topic
+// waits, so a Retry-After counts for an hour at most.
 func NewLookup(lookup func(ctx context.Context, topic string) (Endpoint, error), cfg Config) (Hosts, error) {
 	if lookup == nil {
 		return Hosts{}, errors.New("webhook publisher: the lookup is nil")
@@ -39,6 +40,7 @@ func NewLookup(lookup func(ctx context.Context, topic string) (Endpoint, error),
 	}
 	p.directory = &directory{lookup: lookup, keepFor: max(time.Hour, cfg.GonePause)}
 	p.endpoint = p.directory.last
+	p.urls.longestDelay = time.Hour
 	return Hosts{p}, nil
 }
 

@@ -51,7 +51,7 @@ func failingBetween(from, to time.Duration) lookup {
 }
 
 // A service is a relay with a lookup, in virtual time and without a network. A path
-// that is a number answers with that status, and a Retry-After of an hour.
+// that is a number answers with that status, and a Retry-After of a day.
 type service struct {
 	t        *testing.T
 	box      *outbox.Outbox
@@ -90,7 +90,7 @@ func (s *service) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.requests[r.URL.Host+r.URL.Path]++
 	status := http.StatusOK
 	_, _ = fmt.Sscanf(r.URL.Path, "/%d", &status)
-	answer := &http.Response{StatusCode: status, Header: http.Header{"Retry-After": {"3600"}}, Body: http.NoBody}
+	answer := &http.Response{StatusCode: status, Header: http.Header{"Retry-After": {"86400"}}, Body: http.NoBody}
 	return answer, nil
 }
 
@@ -205,6 +205,25 @@ func TestTopicMovesToAPausedHost(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.want("paused.test/", 5)
 	})
+}
+
+func TestOldURLDelaysANewOneForAnHourAtMost(t *testing.T) {
+	for _, old := range []string{"old.test/429", "old.test/503"} {
+		bubble.Test(t, func(t *testing.T) {
+			var address atomic.Value
+			address.Store(old)
+			s := startService(t, func(ctx context.Context, _ string) (webhook.Endpoint, error) {
+				return byName(ctx, address.Load().(string))
+			})
+			s.send(1, "acme")
+			time.Sleep(55 * time.Minute)
+			address.Store("new.test/")
+			s.send(1, "acme")
+			time.Sleep(10 * time.Minute)
+			s.want(old, 1)
+			s.want("new.test/", 2)
+		})
+	}
 }
 
 // An overtaken permit lets another call finish while it asks for the destination.

@@ -20,8 +20,9 @@ const (
 
 // urls remembers the answers that concern one URL, and not its whole host.
 type urls struct {
-	gonePause time.Duration
-	single    bool // the publisher has one URL, which so speaks for its host
+	gonePause    time.Duration
+	longestDelay time.Duration // that a Retry-After can cause
+	single       bool          // the publisher has only one URL, so its answers concern the whole host
 
 	gone     memo[struct{}]  // paused by a 410
 	limited  memo[struct{}]  // paused by a 429
@@ -55,7 +56,7 @@ func (s *urls) check(u *url.URL) error {
 
 // record notes an answer of u, and returns the message's result.
 func (s *urls) record(u *url.URL, answer *http.Response) error {
-	err := verdict(answer)
+	err := verdict(answer, s.longestDelay)
 	switch status := answer.StatusCode; {
 	case status < 300, status >= 500:
 		return err

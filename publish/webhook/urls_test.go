@@ -47,17 +47,17 @@ func publishTo(t *testing.T, p relay.Publisher, topics ...string) []error {
 func TestRetryAfterPausesAURLOrItsHost(t *testing.T) {
 	for status, wholeHost := range map[int]bool{429: false, 502: true, 503: true, 504: true} {
 		bubble.Test(t, func(t *testing.T) {
-			p, refused := refusingHost(t, status, "3600")
+			p, refused := refusingHost(t, status, "86400")
 			for _, topic := range []string{"bad.orders", "bad.invoices"} {
 				errs := publishTo(t, p, topic, "good")
-				if !relay.IsUnavailable(errs[0]) || relay.AskedDelay(errs[0]) < 59*time.Minute {
-					t.Errorf("status %d, %s: got %v, want an hour's delay that costs no attempt", status, topic, errs[0])
+				if !relay.IsUnavailable(errs[0]) || relay.AskedDelay(errs[0]) < 23*time.Hour {
+					t.Errorf("status %d, %s: got %v, want a day's delay that costs no attempt", status, topic, errs[0])
 				}
 				if (errs[1] != nil) != wholeHost {
 					t.Errorf("status %d: another URL got %v, want a delay = %v", status, errs[1], wholeHost)
 				}
 			}
-			time.Sleep(time.Hour)
+			time.Sleep(24 * time.Hour)
 			publishTo(t, p, "bad.invoices")
 			if refused.Load() != 2 {
 				t.Errorf("status %d: %d requests, want one before the pause and one after it", status, refused.Load())

@@ -264,7 +264,7 @@ func newPublisher(cfg Config) (*Publisher, error) {
 		mode: cfg.Mode, source: source, header: make(http.Header), keys: keys,
 		renew: cfg.Credentials, plain: slices.Clone(cfg.PlainHeaders),
 		gates: gates{least: cmp.Or(cfg.MinConcurrency, defaultConcurrency), hosts: make(map[string]*gate)},
-		urls:  urls{gonePause: cfg.GonePause},
+		urls:  urls{gonePause: cfg.GonePause, longestDelay: 365 * 24 * time.Hour},
 	}
 	for name, values := range cfg.Header {
 		for _, value := range values {
