@@ -19,7 +19,7 @@ func Doubts(ctx context.Context, o *outbox.Outbox, s outbox.Scope) (list []strin
 	}
 	if s.Destination != "" {
 		list = append(list, fmt.Sprintf("destination %q cannot be checked: it must be the first host in the relay's --publish, in lower case and "+
-			"with its port if the URL has one, as the relay logs it at its start; in Go, relay.Config.Destination or a router's route", s.Destination))
+			"with its port if the URL has one, as the relay logs it at its start; in Go, relay.Config.Destination, a router's route or a webhook's host", s.Destination))
 	}
 	return list
 }

@@ -28,7 +28,8 @@ runs out, but the change stays. The command needs schema version 7.
 
 A destination is the first host in the relay's --publish, in lower case, and with its
 port if the URL has one. The relay logs it when it starts. stdout:, file:, discard:
-and a DSN have none. In Go it is relay.Config.Destination, or a router's route.`
+and a DSN have none. In Go it is relay.Config.Destination, a router's route or a
+webhook's host.`
 
 // These groups order the shared flags in the help.
 var (

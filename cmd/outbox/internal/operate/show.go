@@ -26,7 +26,7 @@ var Show = cli.Command{
 	Help: `
 Prints a message in any state, until it is purged. It exits with 1 if there is no such
 message. Times are in UTC, by the database's clock. Only the last error is kept; the
-log has earlier ones.` + scope.Help,
+log may have earlier ones.` + scope.Help,
 	Examples: `
   outbox show 01890a5d-ac96-774b-bcce-b302099a8057 --payload
   outbox show --id 01890a5d-ac96-774b-bcce-b302099a8057 --raw > payload.bin`,
@@ -110,7 +110,7 @@ func (m *foundMessage) details(state string) [][]string {
 		}
 	}
 	if !m.Erased && frozen.KindOf(m.standing.Reason) == frozen.Failed && m.Attempts > 0 {
-		rows = append(rows, []string{"note", "only the last error is kept; search the log for the id"})
+		rows = append(rows, []string{"note", "only the last error is kept; the log may have earlier ones"})
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
 		rows = append(rows, []string{"header " + cli.Printable(name), m.Headers[name]})
