@@ -79,11 +79,12 @@ func (s *urls) judge(u *url.URL, err error) error {
 	if !ok {
 		return err
 	}
+	key := u.Host + u.Path // a signed query may differ at each attempt, and the episode would never last
 	began := time.Now()
-	if episode, ok := s.episodes.get(u.String()); ok {
+	if episode, ok := s.episodes.get(key); ok {
 		began = episode.value
 	}
-	s.episodes.keep(u.String(), began, episodeGap)
+	s.episodes.keep(key, began, episodeGap)
 	if time.Since(began) < ambiguousFor {
 		return err
 	}

@@ -1,6 +1,7 @@
 package webhook_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"sync"
@@ -88,6 +89,20 @@ func TestRefusalsCostOtherURLsNothing(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRefusalsCountWhenEachURLIsSignedAnew(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		signed := func(string) string { return fmt.Sprint("http://host.invalid/orders?at=", time.Now().Unix()) }
+		p := openHosts(t, signed, webhook.Config{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+			return answerAfter(r, time.Millisecond, http.StatusNotFound, nil)
+		})})
+		publishTo(t, p, "orders")
+		time.Sleep(time.Minute)
+		if err := publishTo(t, p, "orders")[0]; !costsAttempt(err) {
+			t.Errorf("got %v after a minute, want a failed attempt", err)
+		}
+	})
 }
 
 // Only a 429 without Retry-After lowers the host's concurrency, since nothing else would slow the requests.
