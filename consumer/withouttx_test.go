@@ -283,8 +283,15 @@ func TestWithoutTxAtAShutdown(t *testing.T) {
 func TestWithoutTxAfterARestore(t *testing.T) {
 	eachFlagUse(t, func(t *testing.T, d dialect.Dialect) {
 		f := newHookedFixture(t, d, sqlhook.Hooks{}, consumer.Config{})
-		log := f.jobs(succeed)
-		f.around(1, f.backUp, f.restore)
+		log := f.jobs(func(_ context.Context, call int) error {
+			switch call {
+			case 1:
+				f.backUp()
+			case 2: // a settle could notice an earlier restore before this call
+				f.restore()
+			}
+			return nil
+		})
 		f.deliver("", exports(1, 2)...)
 		log.want("1/1 2/1 1/1 2/1")
 	})
