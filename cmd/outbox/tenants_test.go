@@ -47,6 +47,7 @@ func TestOperatorSeesNoisyTenant(t *testing.T) {
 		return strings.Fields("relay --tenant header:tenant --workers 1 --publish-concurrency 1 --publish-timeout 1h --grace 1ms --publish " + url)
 	})
 	r.Stop()
+	execSQL(s, "DELETE FROM outbox_relay", "DELETE FROM outbox_control WHERE kind = 'relay'") // its grace may be too short for that
 	s.Says(cli.ExitUsage, "relay --publish discard: --tenant acme", `--tenant must be "topic"`)
 	s.Says(cli.ExitOK, "status", `tenant backlogs 1, in "orders"`, "shelved messages stand still")
 	s.Says(cli.ExitOK, "parked --state shelved", frozen.TenantText)
