@@ -51,7 +51,7 @@ func TestRetryAfterPausesAURLOrItsHost(t *testing.T) {
 			p, refused := refusingHost(t, status, "86400")
 			for _, topic := range []string{"bad.orders", "bad.invoices"} {
 				errs := publishTo(t, p, topic, "good")
-				if !relay.IsUnavailable(errs[0]) || relay.AskedDelay(errs[0]) < 23*time.Hour {
+				if !relay.IsUnavailable(errs[0]) || relay.AskedDelay(errs[0]) < 24*time.Hour-time.Minute {
 					t.Errorf("status %d, %s: got %v, want a day's delay that costs no attempt", status, topic, errs[0])
 				}
 				if (errs[1] != nil) != wholeHost {
