@@ -39,6 +39,7 @@ type Horizon struct {
 	Server int64
 	// Sure reports whether the engine tracks every transaction, so that Running and Begun are exact.
 	// Otherwise they are estimates. Reads use floors only if Sure is set and Server is not 0. Polls
-	// always use floors, because in a poll a wrong floor only delays a message.
+	// always use floors, because in a poll a wrong floor only delays a message. While
+	// an estimate keeps the floors from rising, the relay asks only every five seconds.
 	Sure bool
 }

@@ -16,6 +16,9 @@ import (
 const (
 	// searchEvery is the shortest time between two horizon queries that search for ready messages.
 	searchEvery = 250 * time.Millisecond
+	// waitEvery replaces searchEvery while an estimated horizon keeps the floors from rising, which may take a minute.
+	// A search then only reveals a counter that has restarted. Reads do not use such floors, so that only delays messages.
+	waitEvery = 5 * time.Second
 	// followEvery is the shortest time between the extra horizon queries during a backlog.
 	followEvery = 10 * time.Millisecond
 	// sweepEvery is the shortest time between sweeps. A sweep searches from seq 0, and so detects a wrong floor.
@@ -162,9 +165,13 @@ func (f *Floors) Done(now time.Time, q Query, h *dialect.Horizon) {
 	if q.resets == f.resets {
 		f.take(q, h)
 	}
-	if q.follow {
+	waits := !h.Sure && f.pending != nil && f.pending != h // an earlier horizon is still pending
+	switch {
+	case q.follow:
 		f.follow = now.Add(max(f.interval, spare))
-	} else {
+	case waits, *h == dialect.Horizon{}:
+		f.search = now.Add(max(waitEvery, spare))
+	default:
 		f.search = now.Add(max(searchEvery, f.SearchEvery, spare))
 	}
 	if q.sweep {
