@@ -211,6 +211,9 @@ func (c *Config) hiddenRecheck() time.Duration { return min(c.BreakerMin/2, maxS
 // settleEvery returns the period in which lanes without a backlog share one settle.
 func (c *Config) settleEvery() time.Duration { return 4 * min(c.PollMin, 25*time.Millisecond) }
 
+// maxSpacing returns the longest time that commits wait to share a read: 4 ms by default.
+func (c *Config) maxSpacing() time.Duration { return c.settleEvery() / 25 }
+
 // settleTimeout returns the timeout of a settle. It starts short, so that a dead connection does not
 // hold up a lane, and grows with each try, so that a slow server can finish.
 func (c *Config) settleTimeout(try int) time.Duration {

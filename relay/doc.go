@@ -44,10 +44,11 @@ package relay
 //
 // A message's way:
 //
-//	poller.go, poll.go, wake.go       when to poll, the poll, and wake-ups
+//	poller.go, poll.go                when to poll, and the poll
+//	wake.go, trust.go                 wake-ups, and when they replace polls
 //	turn.go, share.go, peers.go       which relay gets a lane, and for how long
 //	lease.go                          claim, renew and release
-//	read.go, reader.go                when a lane reads
+//	read.go, reader.go, spacing.go    when a lane reads
 //	fetch.go, due.go                  the reads of ready and of due messages
 //	internal/floors                   the seq at which a read may begin
 //	send.go                           which messages get the next call

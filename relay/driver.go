@@ -25,11 +25,12 @@ type driver struct {
 
 	holds       []*hold   // the lanes held, in the order in which they get publish calls
 	outOfBudget bool      // a read waits for room in Relay.budget
-	roundAt     time.Time // the earliest time for the next round's read
+	rounds      spacing   // when the next round may read
 	settled     time.Time // when the last round's settle began
 	refusal     error     // why the relay may not serve the outbox
 
 	polls   poller
+	trust   trust
 	turns   turns
 	crashes crashes
 	batches batcher

@@ -31,6 +31,7 @@ type fetch struct {
 	hold     *hold
 	source   *source
 	began    time.Time
+	wakeUps  int64       // the lane's wake-ups by then
 	reserved window.Load // the new messages that the budget allows
 	known    window.Known
 	mark     floors.Mark
@@ -44,7 +45,7 @@ type fetch struct {
 
 // newFetch notes the state before a read.
 func (d *driver) newFetch(h *hold, s *source, mark floors.Mark) *fetch {
-	f := &fetch{hold: h, source: s, began: d.now, reserved: h.reader.reserved, mark: mark}
+	f := &fetch{hold: h, source: s, began: d.now, wakeUps: h.lane.wakeUps, reserved: h.reader.reserved, mark: mark}
 	f.known = h.window.Known(f.isDue())
 	if f.known.Empty() {
 		f.items = h.reader.buffers.items[:0]
@@ -101,6 +102,9 @@ func (d *driver) readReady(h *hold, reserved window.Load) {
 	}, func(err error) {
 		added := d.finishRead(f, err)
 		gotAll := err == nil && !skipsKeys && !h.reader.ready.hasBacklog()
+		if gotAll {
+			f.answerWakeUps()
+		}
 		switch {
 		case skipsKeys && added == 0:
 			wait := min(skipFactor*d.now.Sub(f.began), maxShortWait)
@@ -125,7 +129,8 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 		round.Lanes = append(round.Lanes, h.lease.Lane)
 		round.Skip = h.window.AppendReady(round.Skip)
 	}
-	d.roundAt = d.now.Add(maxShortWait) // the next round waits for this one, but at most this long
+	began := d.now
+	d.rounds.begin(began)
 
 	var more []int // the lanes that have more rows
 	d.query(d.stop, "read ready", func(ctx context.Context) (err error) {
@@ -140,7 +145,7 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 		}
 		return r.shrink(ctx, len(holds)*each.Rows, err)
 	}, func(err error) {
-		d.roundAt = d.now
+		d.rounds.end(began, d.now, d.cfg.maxSpacing())
 		for _, h := range holds {
 			f := fetches[h.lease.Lane]
 			if err != nil {
@@ -148,6 +153,7 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 			}
 			d.finishRead(f, nil)
 			if err == nil && !slices.Contains(more, h.lease.Lane) {
+				f.answerWakeUps()
 				h.reader.joinRounds()
 			} else {
 				h.reader.readSingly()
@@ -197,9 +203,7 @@ func (d *driver) finishRead(f *fetch, err error) int {
 	if !slices.ContainsFunc(items, func(it window.Item) bool { return !it.Row.Blocked }) {
 		h.reader.allBlocked(d.now)
 	}
-	if !h.reader.woken {
-		d.polls.unannounced = d.now
-	}
+	d.trust.noteMessage(h.lane, d.now, items[len(items)-1].Row.Age)
 	h.window.Add(items)
 	h.reader.gotRows(d.now)
 	h.lane.failures = 0

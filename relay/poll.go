@@ -31,21 +31,21 @@ func (d *driver) poll() {
 	if !p.due() {
 		return
 	}
-	atOnce := p.immediate
-	replace := p.recent() && d.roundSuffices()
+	needless := d.pollCanWait() && !p.expectsWork() && d.wakeUpsSuffice()
+	replaced := d.pollCanWait() && d.roundSuffices()
 	p.scheduleNext()
-	if !replace {
+	switch {
+	case needless:
+		d.wakeAt(p.next)
+	case replaced:
+		d.wakeAt(p.next)
+		for _, h := range d.holds {
+			h.reader.ready.signal()
+		}
+		d.read()
+	default:
 		d.startPoll()
-		return
 	}
-	d.wakeAt(p.next)
-	if !atOnce && d.wakeUpsSuffice() {
-		return
-	}
-	for _, h := range d.holds {
-		h.reader.ready.signal()
-	}
-	d.read()
 }
 
 // saturated reports whether every worker has a lane with more messages than it could read, so that a poll would
@@ -60,17 +60,19 @@ func (d *driver) saturated() bool {
 	return lanes >= d.cfg.Workers
 }
 
+// pollCanWait reports whether the last poll is recent, and the relay needs the next only to find new messages.
+// Neither a wake-up nor a round reads a closed lane.
+func (d *driver) pollCanWait() bool {
+	return d.polls.recent() && !d.endsWhenEmpty() && !slices.ContainsFunc(d.holds, (*hold).closed)
+}
+
 // roundSuffices reports whether a round's read can replace a poll for ready messages. It
 // can if the relay holds every lane, or if each receiver wakes a relay that claims a free lane.
 func (d *driver) roundSuffices() bool {
-	switch {
-	case d.relay.engine.Rounder == nil, d.endsWhenEmpty():
+	if d.relay.engine.Rounder == nil {
 		return false
-	case slices.ContainsFunc(d.holds, (*hold).closed): // a round does not read a closed lane
-		return false
-	default:
-		return len(d.holds) == len(d.relay.lanes) || d.relay.receives() && !d.polls.expectsWork()
 	}
+	return len(d.holds) == len(d.relay.lanes) || d.relay.receives() && !d.polls.expectsWork()
 }
 
 func (d *driver) startPoll() {

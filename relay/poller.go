@@ -20,8 +20,6 @@ type poller struct {
 	underWay  bool
 	last      time.Time // when the last poll began
 	disproved int64     // the last result of Floors.Disproved
-	// unannounced is when a message last came without a wake-up that named a held lane.
-	unannounced time.Time
 	// retryBy is when a poll should have found the last retry with a short delay.
 	retryBy time.Time
 	// offers are the free lanes with work, least recently served first.
@@ -74,7 +72,7 @@ func (p *poller) scheduleNext() {
 // slowDown spaces out the polls of a relay that has enough to do.
 func (p *poller) slowDown() { p.notBefore = p.last.Add(min(p.cfg.PollMax, maxShortWait)) }
 
-// recent reports whether the last poll is so recent that a read of all lanes may replace the next.
+// recent reports whether the last poll is so recent that wake-ups, or a read of all lanes, may replace the next.
 func (p *poller) recent() bool { return p.now.Sub(p.last) < min(10*p.cfg.PollMin, p.cfg.PollMax/2) }
 
 // expectRetry keeps polls frequent until a retry with a short delay is due. A key's retries would add up any further wait.

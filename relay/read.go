@@ -15,7 +15,7 @@ import (
 //   - the handlers have enough to do (worksThrough);
 //   - the lane's window has no room (makeRoom);
 //   - the other windows fill the relay's budget of messages (startRound, startSingle);
-//   - its lane has little traffic, and the last round is still under way (read);
+//   - its lane has no backlog, and the last round is under way or too recent (read);
 //   - it is a retry, and reads skip its class because the breaker is open or it crowds the lane; or
 //   - an older message of its key is in the window, since a read skips those keys.
 
@@ -33,7 +33,7 @@ func (d *driver) read() {
 			h.reader.noRoom()
 		case h.reader.mode != modeRound, d.wantsDue(h):
 			single = append(single, h)
-		case d.reachedOrSetTimer(d.roundAt):
+		case d.reachedOrSetTimer(d.rounds.next):
 			round = append(round, h)
 		}
 	}

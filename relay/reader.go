@@ -19,7 +19,6 @@ type reader struct {
 
 	scheduled bool // a scheduled message may be due
 	urgent    bool // the last read was for a backlog or for due messages, so its settle does not wait
-	woken     bool // a wake-up has named the lane since rows last arrived
 	skipped   bool // ready rows may have stayed in the table because their keys were in the window
 
 	reserved  window.Load // the part of the relay's budget that the read under way may fill
@@ -136,12 +135,6 @@ func (r *reader) polled(c dialect.Candidate) {
 	}
 }
 
-// wake signals a message that a wake-up has announced.
-func (r *reader) wake() {
-	r.woken = true
-	r.ready.signal()
-}
-
 // inherit records that the lane's last owner did not release it.
 func (r *reader) inherit(c dialect.Candidate) {
 	r.ready.inherited = true
@@ -200,7 +193,6 @@ func (r *reader) repeat(s *source) {
 
 // gotRows records that a read has added messages to the window.
 func (r *reader) gotRows(now time.Time) {
-	r.woken = false
 	r.lastRows = now
 	r.delayPassing(now)
 }

@@ -50,12 +50,13 @@ func (d *driver) takeWakeUps() {
 		l := &d.relay.lanes[lane]
 		switch h := l.hold; {
 		case h != nil && !h.closed():
-			h.reader.wake()
+			h.reader.ready.signal()
 		case h == nil && d.heldElsewhere(l):
 		default:
 			w.all = true
 		}
 		l.woken = d.now
+		d.trust.noteWakeUp(l, d.now)
 		d.polls.soon() // the transaction may also have written to lanes that the wake-up does not name
 	}
 	if w.all {
@@ -72,9 +73,4 @@ func (r *Relay) receives() bool { return r.onlyHandles && r.consumer != nil && r
 // wake-up, and its owner keeps it for a moment. If it is free after all, the next poll finds it.
 func (d *driver) heldElsewhere(l *lane) bool {
 	return d.relay.receives() && d.now.Sub(l.woken) < d.cfg.keepIdle()/2
-}
-
-// wakeUpsSuffice reports whether a wake-up has lately announced every message, so that no read is needed between two polls.
-func (d *driver) wakeUpsSuffice() bool {
-	return d.relay.receives() && d.now.Sub(d.polls.unannounced) >= d.cfg.keepIdle()
 }

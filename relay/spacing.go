@@ -1,0 +1,29 @@
+package relay
+
+import "time"
+
+const (
+	// spacingFactor times a query's duration is the mean time from one to the next, up to Config.maxSpacing.
+	spacingFactor = 6
+	// spacingBurst is how many queries may follow each other without a pause, so that light traffic never waits.
+	spacingBurst = 10
+)
+
+// spacing makes the commits of heavy traffic share a query, instead of causing one each. It is a token bucket.
+type spacing struct {
+	paid time.Time // when the bucket is full again
+	next time.Time // the earliest time for the next query
+}
+
+// begin records the start of a query. The next waits for its end, but at most maxShortWait.
+func (s *spacing) begin(now time.Time) { s.next = now.Add(maxShortWait) }
+
+// end records the end of a query.
+func (s *spacing) end(began, now time.Time, most time.Duration) {
+	each := min(spacingFactor*now.Sub(began), most)
+	if s.paid.Before(began) {
+		s.paid = began
+	}
+	s.paid = s.paid.Add(each)
+	s.next = s.paid.Add(-spacingBurst * most)
+}

@@ -1,0 +1,61 @@
+package relay
+
+import "time"
+
+// This file decides whether a relay may rely on wake-ups. It may while they name the lane of every message. It then
+// polls about four times a second, and reads in between only when it is woken. After an unannounced message, it
+// searches as often as a relay without wake-ups.
+
+const (
+	// distrustFor is how long an unannounced message counts. It covers a job that commits every few minutes.
+	distrustFor = 10 * time.Minute
+	// lateWakeUp is how long a wake-up may follow the read of its message. A read can fall between a commit and its wake-up.
+	lateWakeUp = 20 * time.Millisecond
+)
+
+// trust is what a relay has learned about its wake-ups.
+type trust struct {
+	since time.Time // when a wake-up first named a lane
+
+	unannounced time.Time // when a read last found an unannounced message
+	lane        *lane     // that message's lane
+	earlier     time.Time // the value of unannounced before that read
+}
+
+// noteWakeUp records that a wake-up has named a lane.
+func (t *trust) noteWakeUp(l *lane, now time.Time) {
+	l.wakeUps++
+	if t.since.IsZero() {
+		t.since = now
+	}
+	if l == t.lane && now.Sub(t.unannounced) < lateWakeUp {
+		t.unannounced = t.earlier
+	}
+}
+
+// noteMessage records that a read has found a message. One that waited before the wake-ups began says nothing about them.
+func (t *trust) noteMessage(l *lane, now time.Time, age time.Duration) {
+	announced := l.wakeUps > l.answered
+	if announced || now.Add(-age).Before(t.since) {
+		return
+	}
+	t.earlier = t.unannounced
+	t.unannounced = now
+	t.lane = l
+}
+
+// answerWakeUps records that a read has reached the end of its lane, and so has the messages of all earlier wake-ups.
+func (f *fetch) answerWakeUps() {
+	if !f.hold.reader.skipped {
+		f.hold.lane.answered = f.wakeUps
+	}
+}
+
+// wakeUpsSuffice reports whether wake-ups have announced all recent messages.
+func (d *driver) wakeUpsSuffice() bool {
+	recent := distrustFor
+	if d.relay.receives() { // every message wakes some instance, so the next one may well be announced here
+		recent = d.cfg.keepIdle()
+	}
+	return !d.trust.since.IsZero() && d.now.Sub(d.trust.unannounced) >= recent
+}
