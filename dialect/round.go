@@ -11,7 +11,7 @@ import (
 // The relay does not look for a Rounder through [As], because that would bypass a wrapper's own
 // Ready and Settle. To keep rounds, a wrapper must implement both methods itself.
 type Rounder interface {
-	// ReadRound is [Turn.Ready] for several lanes, from one snapshot. Each lane's rows are in
+	// ReadRound is [Turn.Ready] for several lanes. Each lane's rows come from one snapshot, are in
 	// seq order and start at its first row that is not skipped. more lists the lanes that may
 	// have further rows.
 	ReadRound(ctx context.Context, db DB, r Round) (rows []Row, more []int, err error)

@@ -17,7 +17,7 @@ func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int
 		if stamped {
 			poll = s.sql.stampedPoll
 		}
-		return sqlstore.Query(ctx, db, sqlstore.CandidateColumns, poll, owner, limit)
+		return sqlstore.Query(ctx, s.prepare(ctx, db, poll).on(db), sqlstore.CandidateColumns, poll, owner, limit)
 	})
 }
 
@@ -68,7 +68,7 @@ func (s *store) fenced(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 }
 
 // fence writes to the lane row and reports whether the lease is held.
-func fence(ctx context.Context, tx *sql.Tx, statement string, lease dialect.Lease, more ...any) (held bool, err error) {
+func fence(ctx context.Context, tx dialect.Tx, statement string, lease dialect.Lease, more ...any) (held bool, err error) {
 	n, err := affected(tx.ExecContext(ctx, statement, append([]any{lease.Lane, lease.Owner, lease.Epoch}, more...)...))
 	return n > 0, err
 }

@@ -315,6 +315,19 @@ const blocked = `(EXISTS (SELECT 1 FROM {parked} AS p WHERE p.lane = ?1 AND p.bl
     AND EXISTS (SELECT 1 FROM {parked} AS p
                 WHERE p.lane = ?1 AND p.key_hash = r.key_hash AND p.blocking = 1))`
 
+// readRoundSQL reads the lanes in ?1 along ready_lane, without the rows that ?2 names by id and seq. The last column
+// says whether the connection may see uncommitted rows.
+var readRoundSQL = `
+SELECT
+  r.seq, r.id, ` + envelopeOf(`r`) + `, r.headers,
+  r.created_at, ifnull(r.revision, 0), max(0, ` + now + ` - r.ready_at),
+  4 * r.replay + (r.payload IS NULL)
+    + 2 * EXISTS (SELECT 1 FROM {parked} AS p WHERE p.lane = r.lane AND p.key_hash = r.key_hash AND p.blocking = 1),
+  r.payload, r.lane, (SELECT read_uncommitted FROM pragma_read_uncommitted)
+FROM {ready} AS r INDEXED BY {name:ready_lane}
+WHERE r.lane IN (SELECT value FROM json_each(?1)) AND hex(r.id) || r.seq NOT IN (SELECT value FROM json_each(?2))
+ORDER BY r.lane, r.seq`
+
 // settleSQL is the fence of a settlement.
 const settleSQL = `
 UPDATE {lane} SET lease_until = ` + now + ` + ?4, served_at = ` + now + `
@@ -338,6 +351,20 @@ SELECT ` + content + `, 1, 'published'
 FROM {ready}
 WHERE +lane = ?1 AND seq IN (SELECT value FROM json_each(?2))
 ORDER BY seq`
+
+// roundRows finds the rows that ?1 names by lane and seq, if they have the ids in ?2.
+const roundRows = `FROM {ready} WHERE seq IN (
+  SELECT r.seq FROM json_each(?1) AS k CROSS JOIN {ready} AS r
+  WHERE r.seq = k.value ->> 1 AND +r.lane = k.value ->> 0 AND +r.id = substr(?2, 1 + 16 * k.key, 16))`
+
+const archiveRoundSQL = `
+INSERT INTO {done} (` + content + `, attempts, outcome)
+SELECT ` + content + `, 1, 'published'
+` + roundRows + `
+ORDER BY seq`
+
+const deleteRoundSQL = `
+DELETE ` + roundRows
 
 // These statements settle one whole range of ready_lane; see moveRange.
 
@@ -850,6 +877,7 @@ type statements struct {
 	expireReady, expireParked                                     string
 	intact, archiveRange, deleteRange                             string
 	parkFailed, failParked, hold, demote, promote                 string
+	readRound, archiveRound, deleteRound                          string
 
 	stats, parked, lanesOfIDs, lanesOf, lockLane, selectParkedOfIDs, selectParked string
 	edit                                                                          string
@@ -944,6 +972,9 @@ func newStore(tables dialect.Tables) *store {
 			hold:             render(holdSQL),
 			demote:           render(demoteSQL),
 			promote:          render(promoteSQL),
+			readRound:        render(readRoundSQL),
+			archiveRound:     render(archiveRoundSQL),
+			deleteRound:      render(deleteRoundSQL),
 
 			stats:             render(statsSQL),
 			parked:            render(parkedSQL),

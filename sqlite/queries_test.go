@@ -122,7 +122,7 @@ func bounded(detail, name string) bool {
 		return true
 	case "outbox_relay", "outbox_receiver", "sqlite_sequence": // one row per relay, receiver or table
 		return true
-	case "CONSTANT", "outbox_meta": // one row
+	case "CONSTANT", "outbox_meta", "pragma_read_uncommitted": // one row
 		return true
 	}
 	// The operators' views may scan a table's first or newest rows, and all lanes.

@@ -27,6 +27,8 @@ type store struct {
 	settlements settlements
 	// spans holds each lane's [span].
 	spans sync.Map
+	// statements holds the result of each call of PrepareContext, by [preparedKey].
+	statements sync.Map
 	// unpackable is how many more reads will skip readPacked, after a batch could not be packed.
 	unpackable atomic.Int64
 }

@@ -627,6 +627,30 @@ WHERE pos IN (
     AND NOT EXISTS (SELECT 1 FROM "order ""x""_parked" AS b
                     WHERE b.lane = ?1 AND b.key_hash = k.value AND b.blocking = 1 AND b.seq < h.seq));
 
+-- readRound
+SELECT
+  r.seq, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.headers,
+  r.created_at, ifnull(r.revision, 0), max(0, (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) - r.ready_at),
+  4 * r.replay + (r.payload IS NULL)
+    + 2 * EXISTS (SELECT 1 FROM "order ""x""_parked" AS p WHERE p.lane = r.lane AND p.key_hash = r.key_hash AND p.blocking = 1),
+  r.payload, r.lane, (SELECT read_uncommitted FROM pragma_read_uncommitted)
+FROM "order ""x""" AS r INDEXED BY "order ""x""_ready_lane"
+WHERE r.lane IN (SELECT value FROM json_each(?1)) AND hex(r.id) || r.seq NOT IN (SELECT value FROM json_each(?2))
+ORDER BY r.lane, r.seq;
+
+-- archiveRound
+INSERT INTO "order ""x""_done" (lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload, attempts, outcome)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload, 1, 'published'
+FROM "order ""x""" WHERE seq IN (
+  SELECT r.seq FROM json_each(?1) AS k CROSS JOIN "order ""x""" AS r
+  WHERE r.seq = k.value ->> 1 AND +r.lane = k.value ->> 0 AND +r.id = substr(?2, 1 + 16 * k.key, 16))
+ORDER BY seq;
+
+-- deleteRound
+DELETE FROM "order ""x""" WHERE seq IN (
+  SELECT r.seq FROM json_each(?1) AS k CROSS JOIN "order ""x""" AS r
+  WHERE r.seq = k.value ->> 1 AND +r.lane = k.value ->> 0 AND +r.id = substr(?2, 1 + 16 * k.key, 16));
+
 -- stats
 SELECT
   (SELECT count(*) FROM (SELECT 1 FROM "order ""x""" LIMIT ?1)),
