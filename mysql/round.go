@@ -38,6 +38,8 @@ func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (
 		var p packedRow
 		var lane sql.NullInt64
 		columns := append(p.columns(false), &lane)
+		floor := slices.Min(floors)
+		statement, args := inline(s.sql.readRound.With(wanted(r)), fits, fits, fits, floor, floor, int64(window))
 		return sqlstore.Each(ctx, tx, func(result *sql.Rows) error {
 			window--
 			if err := result.Scan(columns...); err != nil || !lane.Valid {
@@ -45,7 +47,7 @@ func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (
 			}
 			u.lane = int(lane.Int64)
 			return shares[u.lane].take(&u, &p)
-		}, s.sql.readRound.With(wanted(r)), fits, fits, fits, slices.Min(floors), slices.Min(floors), window)
+		}, statement, args...)
 	})
 	if err != nil {
 		return nil, nil, err
@@ -57,6 +59,20 @@ func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (
 		}
 	}
 	return u.rows, more, nil
+}
+
+// inline writes numbers into a statement's placeholders. Without interpolateParams, arguments would
+// cost a round trip. They stay arguments if the name of a table has a question mark.
+func inline(statement string, numbers ...int64) (_ string, args []any) {
+	named := strings.Count(statement, "?") > len(numbers)
+	for _, n := range numbers {
+		if named {
+			args = append(args, n)
+		} else {
+			statement = strings.Replace(statement, "?", strconv.FormatInt(n, 10), 1)
+		}
+	}
+	return statement, args
 }
 
 // A share is the remaining budget of one lane in a round.
