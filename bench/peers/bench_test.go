@@ -18,13 +18,14 @@ func BenchmarkRelay(b *testing.B) {
 	for _, server := range []struct{ name, dsn string }{
 		{"postgres", os.Getenv("OUTBOX_TEST_POSTGRES_DSN")},
 		{"mysql", os.Getenv("OUTBOX_TEST_MYSQL_DSN")},
+		{"mariadb", os.Getenv("OUTBOX_TEST_MARIADB_DSN")},
 		{"sqlite", "sqlite:" + b.TempDir()},
 	} {
 		b.Run(server.name, func(b *testing.B) {
 			if server.dsn == "" {
 				b.Skip("no server")
 			}
-			polling, woken := ours{apart: true}, ours{}
+			polling, woken, three := ours{apart: true}, ours{}, ours{instances: 3}
 			b.Run("drain", func(b *testing.B) {
 				report(b, server.dsn, "drain", polling, workload{messages: 50_000}, "messages/s")
 			})
@@ -36,16 +37,17 @@ func BenchmarkRelay(b *testing.B) {
 			})
 			for _, rate := range []int{50, 500} {
 				w := workload{rate: rate, duration: 3 * time.Second}
-				units := []string{"server-CPU-ns/message", "commits/message", "log-B/message", "median-ns", "p99-ns"}
+				units := []string{"own-CPU-ns/message", "server-CPU-ns/message", "commits/message", "log-B/message", "median-ns", "p99-ns"}
 				b.Run(fmt.Sprint("polling-", rate), func(b *testing.B) { report(b, server.dsn, "steady", polling, w, units...) })
 				b.Run(fmt.Sprint("woken-", rate), func(b *testing.B) { report(b, server.dsn, "steady", woken, w, units...) })
+				b.Run(fmt.Sprint("three-", rate), func(b *testing.B) { report(b, server.dsn, "steady", three, w, units...) })
 			}
 		})
 	}
 }
 
 // nanoseconds converts a measure's figures to the unit of time that benchstat knows.
-var nanoseconds = map[string]float64{"server-CPU-ns/message": 1e3, "median-ns": 1e6, "p99-ns": 1e6}
+var nanoseconds = map[string]float64{"own-CPU-ns/message": 1e3, "server-CPU-ns/message": 1e3, "median-ns": 1e6, "p99-ns": 1e6}
 
 // report runs a measure, and reports its first figures in these units. It leaves out those that the server does not provide.
 // With -short, the load only shows that the measure works.

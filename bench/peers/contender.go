@@ -33,6 +33,7 @@ func contenders(e *engine) []contender[opener] {
 		{name: "ours-kept", open: ours{}.open},
 		{name: "ours-single", open: ours{retention: relay.NoRetention, workers: 1}.open},
 		{name: "ours-polling", open: ours{apart: true}.open, pacedOnly: true},
+		{name: "ours-three", open: ours{instances: 3}.open, pacedOnly: true},
 		{name: "loop-update", open: openLoop(false)},
 		{name: "loop-delete", open: openLoop(true)},
 	}
@@ -56,6 +57,7 @@ type ours struct {
 	retention time.Duration
 	apart     bool // the producer cannot wake the relay, as if it ran in another process
 	notify    bool
+	instances int // if set, so many relays run, and each commit wakes one of them
 	workers   int
 	lanes     int
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"runtime"
 	"time"
 
@@ -27,8 +28,8 @@ var measures = []measure[*relayTrial]{
 	{name: "latency", run: (*relayTrial).latency, columns: []string{"p99, ms", "median, ms", "sent/s", "lost"}},
 	{name: "writers", run: (*relayTrial).writers, columns: []string{"p99, ms", "median, ms", "commits/s", "drained/s"}},
 	{
-		name: "steady", run: (*relayTrial).steady, columns: []string{"server CPU, µs", "commits", "log bytes", "median, ms", "p99, ms", "sent/s"},
-		ratios: 5, base: "loop-update",
+		name: "steady", run: (*relayTrial).steady, columns: []string{"own CPU, µs", "server CPU, µs", "commits", "log bytes", "median, ms", "p99, ms", "sent/s"},
+		ratios: 6, base: "loop-update",
 	},
 }
 
@@ -60,6 +61,9 @@ type relayTrial struct {
 // tryRelay runs a measure on new tables, after a smaller drain has warmed up the connections.
 func tryRelay(ctx context.Context, db *database, w workload, m measure[*relayTrial], open opener) ([]float64, error) {
 	t := &relayTrial{trial.Trial{Source: source, Base: db.base, Admin: db.own, Sessions: poolSize, Note: note}, w, db}
+	if ownCPUTime() > 0 {
+		t.OwnCPU = ownCPUTime
+	}
 	producer, err := open(ctx, db, w.tuning)
 	if err != nil {
 		return nil, err
@@ -71,13 +75,17 @@ func tryRelay(ctx context.Context, db *database, w workload, m measure[*relayTri
 	if m.name == "order" {
 		t.Relays = make([]trial.Contender, 2)
 	}
+	o, isOurs := producer.(ours)
+	if isOurs && o.instances > 0 {
+		t.Relays = make([]trial.Contender, o.instances)
+	}
 	for i := range t.Relays {
 		if t.Relays[i], err = open(ctx, db, w.tuning); err != nil {
 			return nil, err
 		}
 	}
-	if o, ok := t.Relays[0].(ours); ok && !o.apart {
-		t.Wake = o.Outbox.WakeKeys
+	if isOurs && !o.apart {
+		t.Wake = t.wakeAny
 	}
 	if m.name == "steady" { // it warms up with its own traffic, since a drain leads to other query plans
 		return m.run(t, ctx)
@@ -90,6 +98,13 @@ func tryRelay(ctx context.Context, db *database, w workload, m measure[*relayTri
 		return nil, err
 	}
 	return m.run(t, ctx)
+}
+
+// wakeAny wakes one of our relays, like the instance of a service that happened to get the request.
+func (t *relayTrial) wakeAny(keys ...string) {
+	if o, ok := t.Relays[rand.IntN(len(t.Relays))].(ours); ok {
+		o.Outbox.WakeKeys(keys...)
+	}
 }
 
 // fill commits a backlog of n messages, in order.
@@ -120,7 +135,7 @@ func checkOrder(b *trial.Broker) error {
 }
 
 func (t *relayTrial) latency(ctx context.Context) ([]float64, error) {
-	if o, ok := t.Relays[0].(ours); !ok || !o.apart { // one instance sends and relays, as within a service
+	if o, ok := t.Relays[0].(ours); !ok || !o.apart && len(t.Relays) == 1 { // one instance sends and relays, as within a service
 		t.Producer, t.Wake = t.Relays[0], nil
 	}
 	got, err := t.Latency(ctx, t.rate, t.duration)
@@ -145,5 +160,5 @@ func (t *relayTrial) writers(ctx context.Context) ([]float64, error) {
 
 func (t *relayTrial) steady(ctx context.Context) ([]float64, error) {
 	costs, got, err := t.Steady(ctx, t.rate, t.duration)
-	return []float64{costs.CPU, costs.Commits, costs.LogBytes, got.Median, got.P99, got.Rate}, err
+	return []float64{costs.OwnCPU, costs.CPU, costs.Commits, costs.LogBytes, got.Median, got.P99, got.Rate}, err
 }

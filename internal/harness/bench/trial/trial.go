@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"runtime/pprof"
 	"sync"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
@@ -38,9 +39,11 @@ type Trial struct {
 	// Base and Admin read the server's counters, for [Trial.Steady].
 	Base  *baseline.Baseline
 	Admin *sql.DB
-	// Sessions is the number of connections whose CPU time it reads: at least as many as the relay
-	// uses, and at most as many as its pool holds.
+	// Sessions is the number of each relay's connections whose CPU time it reads: at least as many as
+	// the relay uses, and at most as many as its pool holds.
 	Sessions int
+	// OwnCPU, if set, returns the CPU time of this process so far.
+	OwnCPU func() time.Duration
 
 	// Note receives what a reader of the figures should know. If it is nil, an error that a relay
 	// survives fails the trial.
