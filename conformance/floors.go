@@ -18,6 +18,8 @@ type floorWatch struct {
 	quiet bool
 	// sure reports whether the last horizon lets the relay use floors for reads as well as for polls.
 	sure bool
+	// estimates reports that the engine does not track every transaction.
+	estimates bool
 	// pending is the horizon being waited for. It is reached once all transactions begun before it have
 	// ended. running is the Running field of the latest horizon.
 	pending dialect.Horizon
@@ -71,6 +73,7 @@ func (s watchedStore) Horizon(ctx context.Context, db dialect.DB, floors dialect
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sure = h.Sure && h.Server != 0
+	w.estimates = !h.Sure
 	moves := h.Running > w.running
 	w.running = h.Running
 	if quiet && moves && !h.Sure {
@@ -107,10 +110,8 @@ func (s watchedStore) Ready(ctx context.Context, db dialect.DB, lane int, after 
 // that floor. The outbox must be empty. The wait is limited by a number of horizons, not by time: the
 // relay reads horizons less often when they are slow, and any open write on the server may delay them.
 func (w *floorWatch) awaitFloors(endSnapshot func()) (floor int64) {
-	const (
-		enough = 8   // how many horizons must be reached; the relay needs three
-		stuck  = 240 // how many in a row may stay unreached; that takes a minute or more
-	)
+	const enough = 8 // how many horizons must be reached; the relay needs three
+	stuck := 240     // how many in a row may stay unreached; that takes a minute or more
 	var from, reached, behind int
 	var newest, begun int64
 	w.locked(func() { w.quiet, from, newest = true, w.reached, w.newest })
@@ -120,6 +121,9 @@ func (w *floorWatch) awaitFloors(endSnapshot func()) (floor int64) {
 		defer w.mu.Unlock()
 		if w.reached > 0 {
 			w.t.advance()
+		}
+		if w.estimates {
+			stuck = 24 // the relay reads those less often
 		}
 		floor, reached, behind, begun = w.floor, w.polledAt-from, w.behind, w.pending.Begun
 		return floor >= newest || reached >= enough || behind >= stuck

@@ -60,7 +60,9 @@ type Config struct {
 	// PollMin and PollMax bound the interval between empty polls. It doubles from PollMin to PollMax, with jitter.
 	// After a poll that takes 5ms or more, an idle relay waits at least ten times that long, up to 250ms. While every
 	// worker has a backlog, the interval is 250ms too. Lanes without a backlog are settled at intervals of 4*PollMin, or
-	// 100ms if that is shorter; a consumer waits five times as long. Defaults: 25ms, 1s.
+	// 100ms if that is shorter; a consumer waits five times as long. While wake-ups name the lane of
+	// every message, the polls that they do not cause are at least 10*PollMin apart, or PollMax/2 if that is shorter.
+	// Defaults: 25ms, 1s.
 	PollMin, PollMax time.Duration
 	// Listen wakes the relay by the engine's signals (see outbox.Config.Notify)
 	// on a connection of its own. Default: false.

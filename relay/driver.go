@@ -42,6 +42,7 @@ func newDriver(r *Relay, l *loop) *driver {
 		loop:    l,
 		relay:   r,
 		polls:   poller{loop: l, dice: r.dice},
+		trust:   trust{began: time.Now()},
 		turns:   turns{loop: l, classes: r.classes, peers: &r.peers, onlyHandles: r.onlyHandles},
 		crashes: crashes{loop: l, classes: r.classes, dice: r.dice, markAhead: r.batch.Rows / marksPerBatch, store: r.storeMarks},
 		batches: batcher{loop: l, clock: &r.clock},

@@ -324,3 +324,35 @@ func TestRestartedCounter(t *testing.T) {
 		})
 	}
 }
+
+// An engine's estimates hold the floors for a minute, so horizons are rare. A restarted counter then
+// delays messages by seconds, and keeps their order even if the later ones are above the floor.
+func TestRestartedCounterUnderEstimates(t *testing.T) {
+	for _, messages := range []int{1, 50, 200} {
+		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			began := time.Now()
+			m.OnHorizon = func() dialect.Horizon {
+				now := time.Since(began)
+				return dialect.Horizon{Newest: m.Seq, Running: int64(now), Begun: int64(now + time.Minute)}
+			}
+			m.enqueue(t, o, make([]outbox.Message, 100)...)
+			b, ops := &broker{}, countOps(m)
+			defer run(t, o, b, relay.Config{})()
+			time.Sleep(100 * time.Second)
+			m.Mu.Lock()
+			floor := m.Floors[len(m.Floors)-1]
+			m.Seq = 0
+			m.Mu.Unlock()
+			if n := ops.take()["horizon"]; floor != 100 || n > 25 {
+				t.Fatalf("the floor is %d after %d horizons, want 100 after at most 25", floor, n)
+			}
+			var ids []uuid.UUID
+			for range messages {
+				ids = append(ids, m.send(t, o, "after"))
+				time.Sleep(time.Millisecond)
+			}
+			time.Sleep(6250 * time.Millisecond) // until the next horizon, and the poll before it
+			b.published(t, "after", ids)
+		})
+	}
+}

@@ -2,9 +2,8 @@ package relay
 
 import "time"
 
-// This file decides whether a relay may rely on wake-ups. It may while they name the lane of every message. It then
-// polls about four times a second, and reads in between only when it is woken. After an unannounced message, it
-// searches as often as a relay without wake-ups.
+// This file decides whether a relay may rely on wake-ups. It may while they name the lane of every message. It then looks
+// for other messages at most four times a second. After an unannounced message, it looks as often as a relay without wake-ups.
 
 const (
 	// distrustFor is how long an unannounced message counts. It covers a job that commits every few minutes.
@@ -15,7 +14,8 @@ const (
 
 // trust is what a relay has learned about its wake-ups.
 type trust struct {
-	since time.Time // when a wake-up first named a lane
+	began time.Time // when the run began
+	woken bool      // a wake-up has named a lane
 
 	unannounced time.Time // when a read last found an unannounced message
 	lane        *lane     // that message's lane
@@ -25,18 +25,16 @@ type trust struct {
 // noteWakeUp records that a wake-up has named a lane.
 func (t *trust) noteWakeUp(l *lane, now time.Time) {
 	l.wakeUps++
-	if t.since.IsZero() {
-		t.since = now
-	}
+	t.woken = true
 	if l == t.lane && now.Sub(t.unannounced) < lateWakeUp {
 		t.unannounced = t.earlier
 	}
 }
 
-// noteMessage records that a read has found a message. One that waited before the wake-ups began says nothing about them.
+// noteMessage records that a read has found a message. One that is older than the run says nothing about wake-ups.
 func (t *trust) noteMessage(l *lane, now time.Time, age time.Duration) {
 	announced := l.wakeUps > l.answered
-	if announced || now.Add(-age).Before(t.since) {
+	if announced || now.Add(-age).Before(t.began) {
 		return
 	}
 	t.earlier = t.unannounced
@@ -57,5 +55,5 @@ func (d *driver) wakeUpsSuffice() bool {
 	if d.relay.receives() { // every message wakes some instance, so the next one may well be announced here
 		recent = d.cfg.keepIdle()
 	}
-	return !d.trust.since.IsZero() && d.now.Sub(d.trust.unannounced) >= recent
+	return d.trust.woken && d.now.Sub(d.trust.unannounced) >= recent
 }

@@ -18,7 +18,8 @@ type wakeUps struct {
 func (r *Relay) Wake() { r.WakeLanes(nil) }
 
 // WakeLanes is [Relay.Wake] for new messages in known lanes. The relay reads the lanes that it
-// holds without a poll. It suits [outbox.Outbox.OnWakeLanes]; Run subscribes it to the relay's own outbox.
+// holds without a poll, and polls less often while it learns of every message that way.
+// It suits [outbox.Outbox.OnWakeLanes]; Run subscribes it to the relay's own outbox.
 func (r *Relay) WakeLanes(lanes []int) {
 	w := &r.wakeUps
 	w.mu.Lock()

@@ -75,3 +75,24 @@ func TestSweepLowersWrongFloors(t *testing.T) {
 		t.Errorf("the floor is %d after a sweep found seq 8, want 7", got)
 	}
 }
+
+func TestSearchesThatRaiseNoFloorAreRare(t *testing.T) {
+	estimate := func(running int64) dialect.Horizon {
+		return dialect.Horizon{Newest: 10, Running: running, Begun: running + 60, Server: 1}
+	}
+	for name, c := range map[string]struct {
+		horizons []dialect.Horizon
+		rare     bool
+	}{
+		"a writer is open":       {[]dialect.Horizon{sure(10, 5, 4, 0), sure(20, 6, 4, 0)}, false},
+		"an estimate has passed": {[]dialect.Horizon{estimate(0), estimate(60)}, false},
+		"an estimate is pending": {[]dialect.Horizon{estimate(0), estimate(1)}, true},
+		"floors are off":         {[]dialect.Horizon{{}}, true},
+	} {
+		f := New(1)
+		now := look(t, f, time.Unix(0, 0), c.horizons...)
+		if _, due := f.Next(now.Add(waitEvery-1), false); due == c.rare {
+			t.Errorf("%s: a search is due within %v: %v, want %v", name, waitEvery, due, !c.rare)
+		}
+	}
+}
