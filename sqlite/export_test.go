@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"context"
+	"database/sql"
 	"reflect"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -80,3 +81,11 @@ func ReadPacked(ctx context.Context, bound dialect.Store, db dialect.DB, lane in
 
 // Unpackable returns how many more reads skip packing. It is negative if none do.
 func Unpackable(bound dialect.Store) int64 { return bound.(*store).unpackable.Load() }
+
+// Prepared returns the statements that a store keeps prepared.
+func Prepared(bound dialect.Store) (all []*sql.Stmt) {
+	for _, stmt := range bound.(*store).statements.Range {
+		all = append(all, stmt.(*sql.Stmt))
+	}
+	return all
+}
