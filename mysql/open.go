@@ -5,6 +5,10 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -32,9 +36,10 @@ const poolSize = 20
 // The pool holds at most 20 connections; [sql.DB.SetMaxOpenConns] raises that. Options
 // that the DSN omits get values that suit a relay: timeouts for connecting, writing and
 // reading, lock waits shorter than those, the server's max_allowed_packet, and
-// interpolateParams. A wait_timeout of 30 seconds frees the locks of a client that the
-// network has cut off. Set a longer one if your transactions pause for longer. For a
-// consumer's handler, these defaults grow to fit its timeout.
+// interpolateParams, unless the DSN names a character set for which that is unsafe.
+// A wait_timeout of 30 seconds frees the locks of a client that the network has cut off.
+// Set a longer one if your transactions pause for longer. For a consumer's handler, these
+// defaults grow to fit its timeout.
 //
 // If a context ends or a read times out during a statement, the pool ends that session on the server, over one further
 // connection. So raise readTimeout for statements that take long. Each session holds a named lock for that purpose,
@@ -71,7 +76,7 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 		config.MaxAllowedPacket = 0
 	}
 	if !options.Has("interpolateParams") {
-		config.InterpolateParams = true
+		config.InterpolateParams = canInterpolate(options)
 	}
 	for _, v := range sessionLimits {
 		if !options.Has(v.name) {
@@ -106,6 +111,20 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 	db.SetMaxIdleConns(poolSize)
 	db.SetConnMaxIdleTime(20 * time.Second) // before the server ends them
 	return db, nil
+}
+
+// unsafeCharset matches the character sets in which a backslash can be the second byte of a character.
+var unsafeCharset = regexp.MustCompile(`(?i)big5|gbk|gb2312|gb18030|sjis|cp932`)
+
+// canInterpolate reports whether the driver can escape arguments safely. It checks only the option collation itself.
+func canInterpolate(options url.Values) bool {
+	for name, values := range options {
+		choosesCharset := name == "charset" || strings.Contains(strings.ToLower(name), "character_set_client")
+		if choosesCharset && slices.ContainsFunc(values, unsafeCharset.MatchString) {
+			return false
+		}
+	}
+	return true
 }
 
 // newConnector returns a connector that takes each password from source, unless that is nil.

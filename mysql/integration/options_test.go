@@ -22,6 +22,7 @@ func TestOptions(t *testing.T) {
 			"RepeatableRead":   {isolation(server), "'REPEATABLE-READ'"},
 			"Serializable":     {isolation(server), "'SERIALIZABLE'"},
 			"Latin1":           {"charset", "latin1"},
+			"GBK":              {"charset", "gbk"},
 			"NoBackslash":      {"sql_mode", "'STRICT_ALL_TABLES,NO_BACKSLASH_ESCAPES,ANSI_QUOTES,PIPES_AS_CONCAT'"},
 			"NoAutoValue":      {"sql_mode", "'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,ONLY_FULL_GROUP_BY,NO_ZERO_DATE,NO_ZERO_IN_DATE'"},
 			"PaddedChars":      {"sql_mode", "'STRICT_TRANS_TABLES,PAD_CHAR_TO_FULL_LENGTH'"},
@@ -61,6 +62,28 @@ func TestDefaultIsolation(t *testing.T) {
 			f.OK(f.Store.Release(t.Context(), f.DB, lease))
 			f.Is("problems", f.Inspect().Problems, "[]")
 			f.OK(producer.Commit())
+		}
+	})
+}
+
+// In these character sets, a byte can swallow the backslash that escapes the next one.
+func TestMultibyteCharacterSets(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		for _, option := range [][]string{
+			{"charset", "gbk"},
+			{"charset", "BIG5"},
+			{"charset", "sjis"},
+			{"charset", "cp932"},
+			{"character_set_client", "'gbk'", "character_set_connection", "'gbk'"},
+		} {
+			t.Run(option[1], func(t *testing.T) {
+				f := unmigrated(t, with(server.DSN, option...))
+				f.Migrate()
+				m := storetest.Message("quote", "")
+				m.Payload = []byte("\xe0'\xe0\\")
+				f.Insert(m)
+				f.Is("payload", f.Ready(1, 0, dialect.Limit{Rows: 1})[0].Payload, m.Payload)
+			})
 		}
 	})
 }

@@ -55,3 +55,19 @@ func TestRoundLargeRow(t *testing.T) {
 		f.Is("the row after a dropped one", storetest.Same(rows[1].Message, other), true)
 	})
 }
+
+// A pool without interpolateParams would pay a round trip to prepare each read.
+func TestRoundPreparesNothing(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Insert(storetest.Message("a", ""))
+		f.DB = f.Open(with(f.DSN, "interpolateParams", "false"))
+		f.DB.SetMaxOpenConns(1)
+		prepares := func() (n int) {
+			f.OK(f.DB.QueryRowContext(f.Context(), `SHOW SESSION STATUS LIKE 'Com_stmt_prepare'`).Scan(new(string), &n))
+			return n
+		}
+		before := prepares()
+		f.Is("rows", storetest.Topics(f.round(dialect.Round{Lanes: []int{0, 1}})), "[a]")
+		f.Is("prepared statements", prepares(), before)
+	})
+}
