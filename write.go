@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
-// Enqueue writes messages in tx, in one round trip, and returns their ids in order. The
+// Enqueue writes messages in tx, usually with one statement, and returns their ids in order. The
 // messages exist if and only if tx commits. Messages with the same key are published in
 // the order given, after those of transactions that committed earlier. To publish
 // without waiting for the next poll, call [Outbox.WakeKeys] after the commit or use
@@ -138,7 +138,7 @@ func (o *Outbox) revise(ctx context.Context, tx Tx, all []dialect.Message) (rest
 // last message; earlier messages in that call have the preceding numbers. Before an
 // Enqueue it may or may not lock the key, so another producer may enqueue first.
 //
-// It costs one round trip. The error matches [errors.ErrUnsupported] without
+// It costs one statement. The error matches [errors.ErrUnsupported] without
 // Config.Revisions, and [dialect.ErrCannotRead] if tx cannot read.
 func (o *Outbox) LastRevision(ctx context.Context, tx Tx, key string) (int64, error) {
 	if o.reviser == nil {

@@ -8,7 +8,7 @@ import (
 
 // Producer inserts messages.
 type Producer interface {
-	// Insert adds messages in the caller's transaction, with one round trip for the ready
+	// Insert adds messages in the caller's transaction, with one statement for the ready
 	// ones and one for the delayed ones. Seqs follow the order of the slice. It returns a
 	// [Duplicate] error if two ready messages, or two scheduled ones, would share an id. A
 	// delayed message may have the id of a ready one; see [Turn.Surface].
