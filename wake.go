@@ -44,6 +44,7 @@ func (o *Outbox) Wake() { o.wakeups.Wake(nil) }
 
 // WakeKeys is [Outbox.Wake] for a caller that knows the keys of the committed messages. If a
 // relay made from this Outbox still holds their lanes, it reads them without a poll.
+// Pass one key for each message: a relay that finds more messages polls more often.
 // [Outbox.InTx] does this itself.
 func (o *Outbox) WakeKeys(keys ...string) {
 	lanes := make([]int, len(keys))

@@ -28,16 +28,16 @@ type readBuffers struct {
 
 // fetch is one read of one lane.
 type fetch struct {
-	hold     *hold
-	source   *source
-	began    time.Time
-	wakeUps  int64       // the lane's wake-ups by then
-	reserved window.Load // the new messages that the budget allows
-	known    window.Known
-	mark     floors.Mark
-	hidden   map[dialect.TopicType]hiding // the classes that the read should skip
-	backlog  sql.Null[int]                // the shelf of the backlog that it includes
-	toHold   map[int64]bool               // the keys whose rows it holds; see holdSlowKeys
+	hold      *hold
+	source    *source
+	began     time.Time
+	announced int64       // the messages that wake-ups had announced by then
+	reserved  window.Load // the new messages that the budget allows
+	known     window.Known
+	mark      floors.Mark
+	hidden    map[dialect.TopicType]hiding // the classes that the read should skip
+	backlog   sql.Null[int]                // the shelf of the backlog that it includes
+	toHold    map[int64]bool               // the keys whose rows it holds; see holdSlowKeys
 
 	items []window.Item
 	full  bool // the rows have reached the read's limit
@@ -45,7 +45,7 @@ type fetch struct {
 
 // newFetch notes the state before a read.
 func (d *driver) newFetch(h *hold, s *source, mark floors.Mark) *fetch {
-	f := &fetch{hold: h, source: s, began: d.now, wakeUps: h.lane.wakeUps, reserved: h.reader.reserved, mark: mark}
+	f := &fetch{hold: h, source: s, began: d.now, announced: h.lane.tally.announced, reserved: h.reader.reserved, mark: mark}
 	f.known = h.window.Known(f.isDue())
 	if f.known.Empty() {
 		f.items = h.reader.buffers.items[:0]
@@ -103,7 +103,7 @@ func (d *driver) readReady(h *hold, reserved window.Load) {
 		added := d.finishRead(f, err)
 		gotAll := err == nil && !skipsKeys && !h.reader.ready.hasBacklog()
 		if gotAll {
-			f.answerWakeUps()
+			f.reachedEnd()
 		}
 		switch {
 		case skipsKeys && added == 0:
@@ -153,7 +153,7 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 			}
 			d.finishRead(f, nil)
 			if err == nil && !slices.Contains(more, h.lease.Lane) {
-				f.answerWakeUps()
+				f.reachedEnd()
 				h.reader.joinRounds()
 			} else {
 				h.reader.readSingly()
@@ -190,6 +190,7 @@ func (d *driver) finishRead(f *fetch, err error) int {
 		d.prepare(f, &items[i])
 	}
 	f.source.succeeded(more)
+	d.countFound(f, items)
 	if len(items) == 0 {
 		return 0
 	}
@@ -203,7 +204,6 @@ func (d *driver) finishRead(f *fetch, err error) int {
 	if !slices.ContainsFunc(items, func(it window.Item) bool { return !it.Row.Blocked }) {
 		h.reader.allBlocked(d.now)
 	}
-	d.trust.noteMessage(h.lane, d.now, items[len(items)-1].Row.Age)
 	h.window.Add(items)
 	h.reader.gotRows(d.now)
 	h.lane.failures = 0

@@ -24,10 +24,7 @@ type lane struct {
 	freeEpoch    int64     // the epoch at which a poll last found the lane free
 	freeSince    time.Time // when a poll first did so
 	inheritedAt  time.Time // when this relay last claimed it after its lease had expired
-
-	woken    time.Time // when a wake-up last named the lane
-	wakeUps  int64     // how many have named it
-	answered int64     // how many of those have had all their messages read
+	woken        time.Time // when a wake-up last named the lane
 
 	hidden  map[dialect.TopicType]hiding // the classes that reads of due messages skip
 	misses  int                          // reads of due messages in a row that found nothing
@@ -41,6 +38,7 @@ type lane struct {
 	newest int64 // the highest seq that a read of ready messages has returned
 	scout  scout
 	census census
+	tally  tally
 
 	pins          pins
 	archiveFailed bool // the last settle could not write to the done table

@@ -31,12 +31,13 @@ func (d *driver) poll() {
 	if !p.due() {
 		return
 	}
+	d.noteUnannounced()
 	needless := d.pollCanWait() && !p.expectsWork() && d.wakeUpsSuffice()
 	replaced := d.pollCanWait() && d.roundSuffices()
 	p.scheduleNext()
 	switch {
 	case needless:
-		d.wakeAt(p.next)
+		p.skip()
 	case replaced:
 		d.wakeAt(p.next)
 		for _, h := range d.holds {
@@ -69,10 +70,15 @@ func (d *driver) pollCanWait() bool {
 // roundSuffices reports whether a round's read can replace a poll for ready messages. It
 // can if the relay holds every lane, or if each receiver wakes a relay that claims a free lane.
 func (d *driver) roundSuffices() bool {
-	if d.relay.engine.Rounder == nil {
+	if !d.relay.prefersRounds() {
 		return false
 	}
 	return len(d.holds) == len(d.relay.lanes) || d.relay.receives() && !d.polls.expectsWork()
+}
+
+// prefersRounds reports whether replacing a poll pays. A poll of a local file costs little, and finds due messages too.
+func (r *Relay) prefersRounds() bool {
+	return r.engine.Rounder != nil && !r.engine.Dialect.Capabilities().SingleWriter
 }
 
 func (d *driver) startPoll() {

@@ -73,7 +73,17 @@ func (p *poller) scheduleNext() {
 func (p *poller) slowDown() { p.notBefore = p.last.Add(min(p.cfg.PollMax, maxShortWait)) }
 
 // recent reports whether the last poll is so recent that wake-ups, or a read of all lanes, may replace the next.
-func (p *poller) recent() bool { return p.now.Sub(p.last) < min(10*p.cfg.PollMin, p.cfg.PollMax/2) }
+func (p *poller) recent() bool { return p.now.Before(p.recentUntil()) }
+
+func (p *poller) recentUntil() time.Time { return p.last.Add(min(10*p.cfg.PollMin, p.cfg.PollMax/2)) }
+
+// skip leaves out a poll that is due, and makes up for it as soon as the last one is no longer recent.
+func (p *poller) skip() {
+	if until := p.recentUntil(); until.Before(p.next) {
+		p.next = until
+	}
+	p.wakeAt(p.next)
+}
 
 // expectRetry keeps polls frequent until a retry with a short delay is due. A key's retries would add up any further wait.
 func (p *poller) expectRetry(delay time.Duration) {

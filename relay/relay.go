@@ -118,7 +118,8 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	r := &Relay{
 		outbox: o, db: o.DB(), engine: e, classify: o.Dialect().Classify,
 		publisher: p, tenants: tenants, cfg: cfg, created: time.Now(),
-		wakeUps: wakeUps{signal: make(chan struct{}, 1)}, lanes: make([]lane, lanes), floors: floors.New(lanes),
+		wakeUps: wakeUps{signal: make(chan struct{}, 1), messages: make([]int64, lanes)},
+		lanes:   make([]lane, lanes), floors: floors.New(lanes),
 	}
 	r.brokerWatch.check = make(chan time.Time, 1)
 	r.dice = r.newDice("driver")

@@ -1,59 +1,76 @@
 package relay
 
-import "time"
+import (
+	"slices"
+	"time"
 
-// This file decides whether a relay may rely on wake-ups. It may while they name the lane of every message. It then looks
+	"github.com/outbox-suite/outbox/relay/internal/window"
+)
+
+// This file decides whether a relay may rely on wake-ups. It may while they announce every message. It then looks
 // for other messages at most four times a second. After an unannounced message, it looks as often as a relay without wake-ups.
 
-const (
-	// distrustFor is how long an unannounced message counts. It covers a job that commits every few minutes.
-	distrustFor = 10 * time.Minute
-	// lateWakeUp is how long a wake-up may follow the read of its message. A read can fall between a commit and its wake-up.
-	lateWakeUp = 20 * time.Millisecond
-)
+// distrustFor is how long an unannounced message counts. It covers a job that commits every few minutes.
+const distrustFor = 10 * time.Minute
 
 // trust is what a relay has learned about its wake-ups.
 type trust struct {
-	began time.Time // when the run began
-	woken bool      // a wake-up has named a lane
-
-	unannounced time.Time // when a read last found an unannounced message
-	lane        *lane     // that message's lane
-	earlier     time.Time // the value of unannounced before that read
+	began       time.Time // when the run began
+	woken       bool      // a wake-up has named a lane
+	unannounced time.Time // when a read last found a message whose wake-up never came
 }
 
-// noteWakeUp records that a wake-up has named a lane.
-func (t *trust) noteWakeUp(l *lane, now time.Time) {
-	l.wakeUps++
-	t.woken = true
-	if l == t.lane && now.Sub(t.unannounced) < lateWakeUp {
-		t.unannounced = t.earlier
+// A tally compares the messages that wake-ups have announced in a lane with those that reads have found.
+type tally struct {
+	announced, found int64
+
+	// excess is by how many messages the last read was ahead of the wake-ups, and since is when that began.
+	// It proves nothing yet, because a read can fall between a commit and its wake-up.
+	excess int64
+	since  time.Time
+}
+
+// countFound adds the messages of a read to its lane's tally. Those that are older than the run say nothing about wake-ups.
+func (d *driver) countFound(f *fetch, items []window.Item) {
+	t := &f.hold.lane.tally
+	for i := range items {
+		if items[i].Row.Age <= d.now.Sub(d.trust.began) {
+			t.found++
+		}
+	}
+	if t.excess == 0 {
+		t.since = d.now
+	}
+	t.excess = max(0, t.found-f.announced)
+}
+
+// reachedEnd records that a read has left no ready row behind. So any earlier
+// wake-up without a message had none for this relay, and must not excuse a later one.
+func (f *fetch) reachedEnd() {
+	if t := &f.hold.lane.tally; !f.hold.reader.skipped {
+		t.found = max(t.found, f.announced)
 	}
 }
 
-// noteMessage records that a read has found a message. One that is older than the run says nothing about wake-ups.
-func (t *trust) noteMessage(l *lane, now time.Time, age time.Duration) {
-	announced := l.wakeUps > l.answered
-	if announced || now.Add(-age).Before(t.began) {
-		return
-	}
-	t.earlier = t.unannounced
-	t.unannounced = now
-	t.lane = l
-}
-
-// answerWakeUps records that a read has reached the end of its lane, and so has the messages of all earlier wake-ups.
-func (f *fetch) answerWakeUps() {
-	if !f.hold.reader.skipped {
-		f.hold.lane.answered = f.wakeUps
+// noteUnannounced stops waiting for wake-ups that are overdue.
+func (d *driver) noteUnannounced() {
+	for i := range d.relay.lanes {
+		if t := &d.relay.lanes[i].tally; t.excess > 0 && d.now.Sub(t.since) >= maxShortWait {
+			d.trust.unannounced = d.now
+			t.found -= t.excess
+			t.excess = 0
+		}
 	}
 }
 
 // wakeUpsSuffice reports whether wake-ups have announced all recent messages.
 func (d *driver) wakeUpsSuffice() bool {
 	recent := distrustFor
-	if d.relay.receives() { // every message wakes some instance, so the next one may well be announced here
+	if d.relay.receives() && d.relay.prefersRounds() { // every message wakes some instance, and its polls are rare anyway
 		recent = d.cfg.keepIdle()
 	}
-	return d.trust.woken && d.now.Sub(d.trust.unannounced) >= recent
+	if !d.trust.woken || d.now.Sub(d.trust.unannounced) < recent {
+		return false
+	}
+	return !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.lane.tally.excess > 0 })
 }

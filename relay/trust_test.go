@@ -137,7 +137,7 @@ func TestUnannouncedCommitsStayQuick(t *testing.T) {
 							time.Sleep(20 * time.Millisecond)
 						}
 					}
-					most := 300 * time.Millisecond
+					most := 250*time.Millisecond + 4*queryTime
 					for n := range 10 {
 						woken(3 + n)
 						id := s.commit(keyIn(1+n%2, 8, 0), 1)[0]
@@ -159,6 +159,21 @@ func TestUnannouncedCommitsStayQuick(t *testing.T) {
 	}
 }
 
+// Polls that a quiet relay skips must not add up to a longer pause.
+func TestUnannouncedCommitAfterTheLastWakeUp(t *testing.T) {
+	embed(t, true, nil, func(s *embedded) {
+		time.Sleep(5 * time.Second)
+		s.m.send(t, s.o, keyIn(0, 8, 0))
+		time.Sleep(10 * time.Millisecond)
+		id := s.commit(keyIn(1, 8, 0), 1)[0]
+		at := time.Now()
+		time.Sleep(time.Second)
+		if wait := s.wait(id, at); wait > 250*time.Millisecond {
+			t.Errorf("the message waited %v, want at most 250ms", wait)
+		}
+	})
+}
+
 func TestWhatEndsTrust(t *testing.T) {
 	key := keyIn(0, 8, 0)
 	// overtaken lets a read find a message before its wake-up comes.
@@ -177,12 +192,25 @@ func TestWhatEndsTrust(t *testing.T) {
 		trusts        bool
 	}{
 		"a backlog at the start": {before: func(s *embedded) { s.commit("", 3000) }, trusts: true},
-		"a large transaction":    {event: func(s *embedded) { s.commit(key, 1200); s.o.WakeKeys(key) }, trusts: true},
+		"a large transaction":    {event: func(s *embedded) { s.commit(key, 1200); s.o.WakeKeys(slices.Repeat([]string{key}, 1200)...) }, trusts: true},
 		"a rollback":             {event: func(s *embedded) { s.o.WakeKeys(key) }, trusts: true},
 		"a late wake-up":         {event: func(s *embedded) { overtaken(s, 5*time.Millisecond) }, trusts: true},
-		"a very late wake-up":    {event: func(s *embedded) { overtaken(s, 50*time.Millisecond) }},
+		"a very late wake-up":    {event: func(s *embedded) { overtaken(s, time.Second) }},
 		"a wake-up for no lane":  {event: func(s *embedded) { s.commit(key, 1); s.o.Wake() }},
 		"no wake-up":             {event: func(s *embedded) { s.commit(key, 1) }},
+		"one wake-up for two":    {event: func(s *embedded) { s.commit(key, 2); s.o.WakeKeys(key) }},
+		"none, in a busy lane": {event: func(s *embedded) {
+			s.commit(key, 1)
+			for range 100 {
+				s.m.send(s.t, s.o, key)
+				time.Sleep(5 * time.Millisecond)
+			}
+		}},
+		"none, after a rollback": {event: func(s *embedded) {
+			s.o.WakeKeys(key)
+			time.Sleep(5 * queryTime)
+			s.commit(key, 1)
+		}},
 		"a late wake-up after none": {event: func(s *embedded) {
 			s.commit(key, 1)
 			time.Sleep(2 * time.Second)
@@ -226,6 +254,27 @@ func TestSlowKeyKeepsTrust(t *testing.T) {
 		s.traffic(50, 50)
 		if !s.trusts() {
 			t.Error("the relay no longer relies on wake-ups")
+		}
+	})
+}
+
+// In a local file, polls go on beside rounds, so delayed messages are as punctual as new ones.
+func TestSingleWriterKeepsPolling(t *testing.T) {
+	embed(t, true, func(s *embedded) { s.m.SingleWriter = true }, func(s *embedded) {
+		var ids []uuid.UUID
+		var due []time.Time
+		for n := range 200 {
+			s.commit(keyIn(n%8, 8, 0), 1)
+			if n%10 == 0 && n < 150 {
+				ids = append(ids, s.m.enqueue(t, s.o, outbox.Message{Delay: 500 * time.Millisecond})...)
+				due = append(due, time.Now().Add(500*time.Millisecond))
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+		for i, id := range ids {
+			if late := s.wait(id, due[i]); late > 40*time.Millisecond {
+				t.Errorf("message %d was %v late, want at most 40ms", i, late)
+			}
 		}
 	})
 }

@@ -9,29 +9,39 @@ import (
 type wakeUps struct {
 	signal chan struct{}
 
-	mu    sync.Mutex
-	all   bool
-	lanes []int
+	mu       sync.Mutex
+	all      bool
+	lanes    []int   // each once
+	messages []int64 // how many they announce, by lane
 }
 
 // Wake makes an idle relay poll at once. It never blocks.
 func (r *Relay) Wake() { r.WakeLanes(nil) }
 
 // WakeLanes is [Relay.Wake] for new messages in known lanes. The relay reads the lanes that it
-// holds without a poll, and polls less often while it learns of every message that way.
+// holds without a poll, and polls less often while the wake-ups name a lane once for each of its messages.
 // It suits [outbox.Outbox.OnWakeLanes]; Run subscribes it to the relay's own outbox.
 func (r *Relay) WakeLanes(lanes []int) {
 	w := &r.wakeUps
 	w.mu.Lock()
 	unknown := len(lanes) == 0 || slices.Min(lanes) < 0 || slices.Max(lanes) >= len(r.lanes)
-	tooMany := len(w.lanes) > 4*len(r.lanes)
-	if unknown || tooMany {
+	if unknown {
 		w.all = true
 	} else {
-		w.lanes = append(w.lanes, lanes...)
+		w.add(lanes)
 	}
 	w.mu.Unlock()
 	w.ring()
+}
+
+// add records one message for each element of lanes.
+func (w *wakeUps) add(lanes []int) {
+	for _, lane := range lanes {
+		if w.messages[lane] == 0 {
+			w.lanes = append(w.lanes, lane)
+		}
+		w.messages[lane]++
+	}
 }
 
 // ring makes the driver take a step.
@@ -57,7 +67,9 @@ func (d *driver) takeWakeUps() {
 			w.all = true
 		}
 		l.woken = d.now
-		d.trust.noteWakeUp(l, d.now)
+		l.tally.announced += w.messages[lane]
+		w.messages[lane] = 0
+		d.trust.woken = true
 		d.polls.soon() // the transaction may also have written to lanes that the wake-up does not name
 	}
 	if w.all {

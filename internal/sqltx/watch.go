@@ -3,7 +3,6 @@ package sqltx
 import (
 	"database/sql"
 	"reflect"
-	"slices"
 	"sync"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -26,8 +25,8 @@ type Watch struct {
 // A wakeUp is what a transaction has written to one outbox.
 type wakeUp struct {
 	waker   Waker
-	lanes   []int
-	delayed bool // only a poll can find a delayed message
+	lanes   []int // one for each ready message
+	delayed bool  // only a poll can find a delayed message
 }
 
 // NewWatch watches tx until [Watch.Stop].
@@ -65,7 +64,7 @@ func (w *Watch) Add(waker Waker, messages []dialect.Message) {
 		m := &messages[i]
 		if m.Delay > 0 {
 			u.delayed = true
-		} else if !slices.Contains(u.lanes, m.Lane) {
+		} else {
 			u.lanes = append(u.lanes, m.Lane)
 		}
 	}

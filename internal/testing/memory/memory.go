@@ -30,6 +30,8 @@ type Store struct {
 	// Full adds [dialect.Rounder] and [dialect.Roster]. Lax makes reads ignore Limit.Except,
 	// Limit.Paused and Limit.PausedTypes.
 	Full, Lax bool
+	// SingleWriter is the capability of that name.
+	SingleWriter bool
 	// Controlled is like Full, and also adds [dialect.Controller].
 	Controlled bool
 
@@ -97,7 +99,9 @@ func (e Error) Error() string { return "injected: " + dialect.Class(e).String() 
 func (m *Store) Name() string { return "memory" }
 
 // Capabilities implements [dialect.Dialect].
-func (m *Store) Capabilities() dialect.Capabilities { return dialect.Capabilities{} }
+func (m *Store) Capabilities() dialect.Capabilities {
+	return dialect.Capabilities{SingleWriter: m.SingleWriter}
+}
 
 // Bind implements [dialect.Dialect].
 func (m *Store) Bind(dialect.Tables) (dialect.Store, error) {
