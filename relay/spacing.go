@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// spacingFactor times a query's duration is the mean time from one to the next, up to Config.maxSpacing.
-	spacingFactor = 6
+	spacingFactor = 4
 	// spacingBurst is how many queries may follow each other without a pause, so that light traffic never waits.
 	spacingBurst = 10
 )
