@@ -32,7 +32,7 @@ func (s *store) prepare(ctx context.Context, db dialect.DB, texts ...string) pre
 		key := preparedKey{pool, text}
 		kept, ok := s.statements.Load(key)
 		if !ok {
-			stmt, err := pool.PrepareContext(ctx, text) //nolint:sqlclosecheck // the cleanup closes it
+			stmt, err := pool.PrepareContext(ctx, text)
 			if err != nil {
 				continue // the statement reports the error when it runs
 			}
@@ -70,7 +70,7 @@ type preparedTx struct {
 
 func (p preparedTx) ExecContext(ctx context.Context, text string, args ...any) (sql.Result, error) {
 	if stmt := p.prepared[text]; stmt != nil {
-		return p.StmtContext(ctx, stmt).ExecContext(ctx, args...)
+		return p.StmtContext(ctx, stmt).ExecContext(ctx, args...) //nolint:sqlclosecheck // it ends with the transaction
 	}
 	return p.Tx.ExecContext(ctx, text, args...)
 }
