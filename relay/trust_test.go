@@ -195,6 +195,7 @@ func TestWhatEndsTrust(t *testing.T) {
 		"a large transaction":    {event: func(s *embedded) { s.commit(key, 1200); s.o.WakeKeys(slices.Repeat([]string{key}, 1200)...) }, trusts: true},
 		"a rollback":             {event: func(s *embedded) { s.o.WakeKeys(key) }, trusts: true},
 		"a late wake-up":         {event: func(s *embedded) { overtaken(s, 5*time.Millisecond) }, trusts: true},
+		"a wake-up after a poll": {event: func(s *embedded) { overtaken(s, 150*time.Millisecond) }, trusts: true},
 		"a very late wake-up":    {event: func(s *embedded) { overtaken(s, time.Second) }},
 		"a wake-up for no lane":  {event: func(s *embedded) { s.commit(key, 1); s.o.Wake() }},
 		"no wake-up":             {event: func(s *embedded) { s.commit(key, 1) }},
