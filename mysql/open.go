@@ -36,7 +36,7 @@ const poolSize = 20
 // The pool holds at most 20 connections; [sql.DB.SetMaxOpenConns] raises that. Options
 // that the DSN omits get values that suit a relay: timeouts for connecting, writing and
 // reading, lock waits shorter than those, the server's max_allowed_packet, and
-// interpolateParams, unless the DSN names a character set for which that is unsafe.
+// interpolateParams. Open leaves that off for unsafe character sets, such as GBK.
 // A wait_timeout of 30 seconds frees the locks of a client that the network has cut off.
 // Set a longer one if your transactions pause for longer. For a consumer's handler, these
 // defaults grow to fit its timeout.
