@@ -1,5 +1,5 @@
 // Package docs_test runs the examples in the documents.
-package docs_test
+package manual_test
 
 import (
 	"context"
