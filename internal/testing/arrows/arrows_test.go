@@ -119,7 +119,6 @@ var rules = []rule{
 	},
 	{folder: "cmd/outbox", own: []string{"dialect", "conformance"}, others: []string{"golang.org/x/crypto/x509roots/fallback"}},
 
-	{folder: "docs"}, // only tests
 	{folder: "examples", own: []string{"*"}, others: []string{"*"}},
 	{folder: "bench", own: []string{"internal/harness/bench"}},
 }

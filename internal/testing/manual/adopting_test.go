@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -38,11 +37,8 @@ func snapshot(ctx context.Context, o *outbox.Outbox, order int64) error {
 // TestSnapshots takes snapshots while orders change. A consumer that reads in order
 // ends with the database's state.
 func TestSnapshots(t *testing.T) {
-	source, err := os.ReadFile("adopting_test.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if code := blocks(document(t, "switch/backfill.md"), "go"); len(code) != 1 || !strings.Contains(string(source), "\n"+code[0]+"\n") {
+	source := document(t, "../internal/testing/manual/adopting_test.go")
+	if code := blocks(document(t, "switch/backfill.md"), "go"); len(code) != 1 || !strings.Contains(source, "\n"+code[0]+"\n") {
 		t.Errorf("the function in backfill.md is not the one that is tested: %q", code)
 	}
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect) {

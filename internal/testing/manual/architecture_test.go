@@ -16,7 +16,7 @@ func TestArchitectureListsPackages(t *testing.T) {
 	list, _, _ := strings.Cut(string(page), "## Tables and states")
 	files, _ := filepath.Glob("../*/*.go") // the pattern is valid
 	for _, file := range files {
-		if folder := filepath.ToSlash(filepath.Dir(file)); folder != "../docs" && !strings.Contains(list, "](../"+folder+")") {
+		if folder := filepath.ToSlash(filepath.Dir(file)); !strings.Contains(list, "](../"+folder+")") {
 			t.Fatalf("the list of packages lacks %s", folder)
 		}
 	}

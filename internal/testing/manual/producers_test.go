@@ -1,4 +1,3 @@
-// Package docs_test runs the examples in the documents.
 package manual_test
 
 import (
@@ -9,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -22,45 +20,13 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-func TestMain(m *testing.M) { os.Exit(optin.Main(m)) }
-
-func document(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-// section returns the text between a heading and the next one.
-func section(t *testing.T, text, heading string) string {
-	t.Helper()
-	_, rest, found := strings.Cut(text, "\n## "+heading+"\n")
-	if !found {
-		t.Fatalf("there is no section %s", heading)
-	}
-	rest, _, _ = strings.Cut(rest, "\n## ")
-	return rest
-}
-
-// blocks returns the code blocks of a language.
-func blocks(text, language string) []string {
-	var all []string
-	for _, m := range regexp.MustCompile("(?s)\n```"+language+"\n(.*?)\n```").FindAllStringSubmatch(text, -1) {
-		all = append(all, m[1])
-	}
-	return all
-}
-
-// statements returns the statements in a section of producers.md that are meant for an engine. The text before the first
+// statements returns the statements in a section of other-languages.md that are meant for an engine. The text before the first
 // heading is the section "".
 func statements(t *testing.T, heading string, d dialect.Dialect) []string {
 	t.Helper()
