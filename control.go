@@ -102,7 +102,12 @@ func (p *Operator) Resume(ctx context.Context, s Scope) (bool, error) {
 }
 
 // Pace sets a rate limit for a scope: the tries per second, over all relays together. [NoLimit] lifts the limit.
-// The rate may be a fraction. It takes effect as a pause does, and docs/operate/control.md has its tolerance.
+// The rate may be a fraction. It takes effect as a pause does. Idle time earns no credit.
+//
+// In any T seconds, at most rate × T + (relays + 1) × max(1, rate / 5) tries start. Below 10 a second, up to a
+// third of the rate goes unused if waits inside the publisher vary by more than the time between two tries.
+// A retry waits at least 2 / rate seconds, up to the relay's RetryMax. The predecessors that a consumer
+// handles for an early revision do not count toward the rate.
 func (p *Operator) Pace(ctx context.Context, s Scope, rate float64) error {
 	setting := " --rate " + strconv.FormatFloat(rate, 'f', -1, 64)
 	if rate == NoLimit {
@@ -117,6 +122,10 @@ func (p *Operator) Pace(ctx context.Context, s Scope, rate float64) error {
 // Expire gives a scope's messages a TTL (time to live), or longest age, counted from their enqueue.
 // It acts like Message.Deadline, also on the messages that already wait. It spares replays,
 // and messages that have both a key and a revision. [NoLimit] lifts it.
+//
+// A message expires only when a relay could try it: a paused one at the resume, and a dead letter at its requeue.
+// A new TTL does not make a retry due sooner. An expiry cannot reorder a key, even if a relay crashes and the
+// TTL is lifted. A published message carries the resulting deadline in its header "expirytime".
 func (p *Operator) Expire(ctx context.Context, s Scope, age time.Duration) error {
 	setting := " --after " + age.String()
 	if age == NoLimit {

@@ -44,6 +44,7 @@ type Filter struct {
 	EnqueuedBefore time.Time
 	// EnqueuedSince selects the messages that were enqueued at or after a time, and EnqueuedWithin those that were
 	// enqueued less than a duration ago, by the database's clock. Zero means no bound.
+	// At a consumer, a message counts as enqueued when it is received.
 	EnqueuedSince  time.Time
 	EnqueuedWithin time.Duration
 	// Error selects the messages whose last error contains this text. Case matters. With ExactError, the last

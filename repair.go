@@ -55,6 +55,7 @@ func (o *Outbox) requeueOf(f Filter) (selection.Filter, error) {
 // Discard moves messages to done with the outcome discarded, which releases the messages they
 // held back. The filter, limit and result work as in [Outbox.Requeue]. A released message becomes
 // a retry. The call that releases it spares it, unless f also selects held messages. [Outbox.SelectUndo] undoes a discard.
+// Discard takes a message that has failed or been paused since it was selected, but spares a dead letter that was requeued.
 //
 // Discard also reaches ready messages, if f's States include [Ready], or by an id that is not parked if it has no States.
 // A relay that has already read such a message may still publish it. If the Store is not a

@@ -116,6 +116,7 @@ type UndoOptions struct {
 // It leaves out a message that has expired, or would have by now. It also leaves out one whose key has gone on: a newer
 // message of the key was published, or that cannot be ruled out. [Selection.Notes] says how many. Apply checks the keys
 // again, but only a pause keeps them from going on while it runs.
+// Of several discarded messages with the same id, only the last returns.
 //
 // The check reads all that was published since the oldest message's enqueue. For an engine from another module,
 // the error matches [errors.ErrUnsupported].

@@ -12,8 +12,10 @@ import (
 // A Selection holds the messages that a requeue, edit, discard, undo or replay will change. Show it to a person, and then
 // pass it to [Operator.Apply]. Messages that come to match in the meantime stay as they are.
 //
-// A selection locks nothing. A large one takes a few megabytes of memory and a temporary file, so close it.
-// It is not safe for concurrent use.
+// A selection locks nothing, and is not a snapshot. A message that changes its state while it is read may count under
+// either state, and one that just comes due may be left out.
+//
+// A large selection takes a few megabytes of memory and a temporary file, so close it. It is not safe for concurrent use.
 type Selection struct {
 	o      *Outbox
 	counts selection.Counts
@@ -52,6 +54,10 @@ func (s *Selection) EditedBefore() int { return s.edited }
 func (s *Selection) Notes() []string { return slices.Clone(s.notes) }
 
 // Order says what a discard, an undo or a replay does to the order of keys. [Selection.Notes] says the same in words.
+//
+// An undo or a replay looks for newer published messages of each key, in any topic, and a replayed one counts as newer.
+// It misses those that are not on record: they were purged, could not be stored, were sent just before a relay was
+// killed, or were sent without retention before a move.
 type Order struct {
 	// Released counts the newer messages of the same keys that a discard lets go on. It may be too high for
 	// a key in which another failed or paused message stays.
@@ -60,6 +66,7 @@ type Order struct {
 	// An undo counts among all matches, also those that it leaves out for this reason or for its limit.
 	OvertakenKeys int
 	// Incomplete reports whether the count may be too low, as when relays keep no published messages.
+	// A discard or a replay also stops counting at 100,000 keys, 200,000 ready messages or 1,000,000 done ones.
 	Incomplete bool
 }
 

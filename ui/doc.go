@@ -12,7 +12,10 @@
 // message, pauses, paces and longest ages, lanes with their owners and leases, charts of the last
 // hour, parked messages with their reasons, single messages in full, and the audit. Only a search
 // by key reads all done messages, so the rest stays fast with millions of them.
-// Counts stop at [CountLimit].
+// Counts stop at [CountLimit]. The oldest age comes from the first messages of each state, so it may be
+// too low. The groups by reason cover the newest 1,000 parked messages. A search gives up after a minute,
+// and shows a key's latest 200 messages. With an engine from another module, the page has no list of
+// published messages, no edit and no undo.
 //
 // The page takes a sample for the charts every Config.Sample and keeps the last [Samples]. A
 // sample holds [outbox.Outbox.Stats], the oldest age, the number of messages
@@ -23,7 +26,8 @@
 // # Many outboxes
 //
 // [NewShop] returns a page that lists many outboxes, worst first, and finds an id or a key in
-// all of them. Each name leads to that outbox's own page.
+// all of them. Each name leads to that outbox's own page. With over 50 outboxes, a search shows a
+// key's latest 20 messages in each.
 //
 // # Access
 //

@@ -11,6 +11,7 @@ import (
 )
 
 // ConfirmWithin is how long an operator has to confirm an action after its messages were counted.
+// Only the newest 32 actions stay open, over all users and outboxes.
 const ConfirmWithin = 15 * time.Minute
 
 // maxPending bounds how many actions wait for their confirmation, in all outboxes of a shop together.

@@ -36,7 +36,8 @@ type Config struct {
 	// bytes. Default: none.
 	User, Password string
 	// AllowEdit lets operators replace the payload of a dead, paused, held or scheduled message. It needs a
-	// token or a password. Default: false.
+	// token or a password. The form takes UTF-8 text of up to 64 KiB, whose lines all end in LF or all in
+	// CRLF. Default: false.
 	AllowEdit bool
 	// Hosts lists the page's host names, besides localhost and IP addresses. Other names are
 	// refused, to prevent DNS rebinding. Default: none.

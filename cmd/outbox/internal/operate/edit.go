@@ -31,6 +31,17 @@ from --file. Change data, or data_base64 if the payload is not JSON. It checks a
 messages before it changes any. A second run with the same input does no harm. For one
 message, you can give --id and --payload-file instead.
 
+The input may also be several listings, an array of messages, or one message a line, up
+to 100,000 messages. Each needs only id, and data or data_base64. A listing made with
+--config has its messages at .outboxes[].result.messages[]. data is stored without white
+space. For exact bytes, change data_base64 and delete data. --payload-file stores exact
+bytes too, except that it converts JSON from UTF-16 and drops its byte order mark.
+
+Do not resume the topic, or requeue or discard its dead letters, while the command runs,
+or it stops with an error. A consumer's undecodable message must be dead. Its payload is
+the body that the broker delivered, which the consumer decodes again after the edit. It
+then follows newer messages.
+
 The old payloads are lost, so keep the listing. Receivers get the header outboxedited,
 and the audit has the hashes of both payloads. The command and its dry run say how
 many of the messages were edited before.`,

@@ -46,7 +46,10 @@ these fields:
   available_in  a delay before publishing: "90s", or a number of seconds
   expires_in    a time to live (TTL): "10m", or a number of seconds
   expires_at    the same as a timestamp: "2026-01-31T15:04:05Z"
-  revision      the version of the aggregate, a whole number`,
+  revision      the version of the aggregate, a whole number
+
+Unknown and repeated fields are refused. The TTL of expires_in starts when the line is
+read, by the local clock. "data_base64": "" is an empty payload.`,
 	Examples: `
   echo '{"topic":"orders","key":"42","type":"order.placed","data":{"sum":7}}' |
     outbox enqueue --dsn sqlite:orders.db

@@ -23,11 +23,15 @@ var Erase = cli.Command{
 Removes the payload, headers and failure reason of a key's published, discarded and
 dead messages, for good. They keep their id, key, topic and type, and are never
 published again. Messages that are still to be delivered keep their content, and are
-counted. The audit does not record the key.
+counted. An expired message shows as discarded once it is erased. The audit records
+neither the key nor its hash, and replaces the key in --reason with (key).
 
 The command reads the keys of all messages in short steps, so it also finds those with
 a wrong key_hash, which find --key misses. It is safe while relays run. docs/operate/erasing.md
-says what else may hold the data.` + scope.ChangeHelp,
+says what else may hold the data.
+
+If the command is interrupted, run it again. It refuses an outbox that is moving or has
+moved: erase in the new database, and drop the old tables.` + scope.ChangeHelp,
 	Examples: `
   outbox erase --key customer-42 --dry-run
   outbox erase --key customer-42 --reason 'request 1187'`,

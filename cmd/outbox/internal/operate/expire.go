@@ -24,7 +24,8 @@ can go. This also applies to the messages that already wait, so count them first
 after all.
 
 The age counts from the enqueue, and includes any delay or pause. Replays never
-expire, nor do messages with both a key and a revision.` + controlHelp + scope.ChangeHelp,
+expire, nor do messages with both a key and a revision. A message expires only when a
+relay could try it: a paused one at the resume, and a dead letter at its requeue.` + controlHelp + scope.ChangeHelp,
 	Examples: `
   outbox expire --topic login-codes --after 10m --dry-run
   outbox expire --topic login-codes --after 10m

@@ -20,7 +20,15 @@ var Pace = cli.Command{
 Sets a rate limit, also called a pace. It counts the attempts to publish, retries
 included, over all relays together, and lasts until you give another rate or --off.
 Messages that must wait are set aside (shelved), and hold back the newer messages of
-their keys. With --config, each outbox gets the whole rate.` + controlHelp + scope.ChangeHelp,
+their keys. With --config, each outbox gets the whole rate.
+
+Idle time earns no credit, but a single second can exceed the rate. In any T seconds,
+at most rate * T + (relays + 1) * max(1, rate / 5) attempts start. At a rate of 50 with
+one relay, that allows 70 in a second and 3,020 in a minute.
+
+Monitoring treats a rate-limited backlog as healthy, but reports its failing messages
+as late. It can miss those if healthy messages use up the rate, or if the rate allows
+less than one attempt per --retry-max.` + controlHelp + scope.ChangeHelp,
 	Examples: `
   outbox pace --topic partner --rate 50
   outbox pace --destination api.example.com --rate 1000/h

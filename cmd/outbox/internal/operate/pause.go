@@ -20,7 +20,11 @@ Stops delivery until you resume it, or for the time of --for. The pause is store
 it outlasts restarts. Paused messages use up no attempts. They are set aside
 (shelved), and hold back the newer messages of their keys, in any topic. With --all
 they stay ready. Pausing again replaces the duration and the reason. After an hour,
-status warns of a pause that has no end.` + controlHelp + scope.ChangeHelp,
+status warns of a pause that has no end.
+
+A delayed message that comes due waits like the rest. A consumer stops receiving at its
+backlog limit only under --all, since shelved messages do not count toward it. relay
+--until-empty does not wait for a pause.` + controlHelp + scope.ChangeHelp,
 	Examples: `
   outbox pause --topic payments --reason 'wrong amounts' --wait
   outbox pause --all --for 2h`,

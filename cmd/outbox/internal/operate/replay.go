@@ -28,9 +28,10 @@ ones. --state expired selects only those. A replay has no deadline. Give a filte
 --all.
 
 In a replay of only discarded or expired messages, each returns to its old place in
-its key, and is not selected again. A scheduled one keeps its due time. The dry run
-counts the keys that have gone on, whose messages would arrive out of order. To take a
-discard back, prefer outbox undo, which leaves out those keys and expired messages.
+its key, and is not selected again. A scheduled one keeps its due time. With --new-ids
+or published messages, all go behind the waiting ones instead. The dry run counts the
+keys that have gone on, whose messages would arrive out of order. To take a discard
+back, prefer outbox undo, which leaves out those keys and expired messages.
 
 With --new-ids, consumers handle the messages again: each gets a new id, and the
 header replayof with its old one. To reach only one consumer, replay that consumer's
@@ -41,7 +42,8 @@ the database's clock, or a timestamp, which the local clock converts to an age.
 --enqueued-since selects by the time it was enqueued.
 
 A replay runs in small transactions. If interrupted, it prints how to continue: the
-same command with --resume replays no message twice. --limit applies to each run.` + scope.ChangeHelp,
+same command with --resume replays no message twice. --limit applies to each run. If the
+server's timeout ends the search, narrow it with --since and --until.` + scope.ChangeHelp,
 	Examples: `
   outbox replay --topic orders --since 2h --until 30m --dry-run
   outbox replay --topic orders --since 2h --until 30m --rate 200

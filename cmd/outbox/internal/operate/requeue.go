@@ -43,10 +43,12 @@ of their keys, which the dry run counts. To fix a payload, use outbox edit. With
 --state or --id it selects only dead messages. It is safe while relays run, but a
 message that a relay has already read may still be published. Give a filter, or --all.
 Consumers that track revisions will wait for the discarded one; see docs/operate/repairs.md.
+A consumer does not wait for a revision that has failed there and is discarded there.
 If discarding a ready message is denied, apply the grants again.
 
 It selects the messages first, and then discards only those. A held message that this
 releases becomes a retry, or is shelved. A second run selects anew, and may take it.
+--limit takes ready messages first, and then follows the order of outbox parked.
 
 To get rid of a topic's bad messages, pause it with --wait, and discard with --state
 unscheduled. That means every state but scheduled, so it spares reminders until they

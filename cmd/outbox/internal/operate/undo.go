@@ -17,12 +17,17 @@ var Undo = cli.Command{
 	Help: `
 Returns discarded messages to their places in their keys. A scheduled one gets its due
 time back; if that has passed, it goes to the end of its key. An undo works until the
-retention ends. Give a filter, or --all.
+retention ends, once for each discard. A restored message has no deadline, and a dead
+letter starts over with all its attempts. Give a filter, or --all.
 
 It leaves out messages that have expired, or would have by now. It also leaves out a
 message whose key has gone on: a newer one was published, or that cannot be ruled out.
 --reorder sends those too, after the newer ones. Afterwards, outbox find --state
 discarded lists what was left out.
+
+That check misses published messages that are not on record. They may have been purged,
+not stored, sent just before a relay was killed, or sent with --retention 0 before a
+move.
 
 Pause with --wait first, so that no key goes on while the command runs. If it is
 interrupted, run it again. --since and --until select by the time of the discard.` + scope.ChangeHelp,
