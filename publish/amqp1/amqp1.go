@@ -10,7 +10,8 @@
 // prefix cloudEvents_, and its payload is one data section. [Decode] restores the message.
 //
 // The message-id is the message's id, with a suffix for a replay. Service Bus drops duplicates by it, if the
-// entity detects them. Artemis drops them only with Config.DuplicateID.
+// entity detects them. The publisher assumes that Service Bus remembers only the ids of messages that it has stored.
+// Artemis drops duplicates only with Config.DuplicateID, and RabbitMQ drops none.
 //
 // The group-id is the key. Service Bus calls it the session id. A key that is empty, has more than 128 bytes or has
 // a control character becomes "sha256-" and its hash in hex. A message without a key has its id there.
@@ -26,6 +27,27 @@
 // Some brokers accept a message and drop it, and do not tell the sender. Artemis does so if a multicast address has
 // no queue, if a full address has the policy DROP, or if a queue is disabled or purges without consumers.
 // Service Bus does so if no subscription of a topic matches.
+//
+// On Artemis, send-to-dla-on-no-route and a dead-letter-address keep a new message that no queue of its address takes.
+// A purging queue still drops what it holds when its last consumer leaves. If diverts connect addresses, give them the
+// policy PAGE. Otherwise, while one is full, each retry can add a copy to the others.
+//
+// # Errors
+//
+// A message that the broker releases has reached no queue, so its address counts as missing. A message that is too large
+// fails permanently. These cost no attempt: the outcome modified, a rejection without a reason, a full, disabled or
+// forbidden address, a second without credit, an internal error, a timeout, and the end of the link or the connection.
+// Any other rejection costs an attempt.
+//
+// A full or forbidden address does not stop the others. A message that waits for credit may still arrive after it has failed.
+//
+// # Limits and quotas
+//
+// Artemis has no limit on the payload, but the headers must fit its journal's buffer, about 490 KB by default. RabbitMQ takes
+// 16 MiB by default. On Service Bus, a property may have 32 KB, and all together 64 KB.
+//
+// The publisher uses one link for each address, and one connection for every 48 links. An unused link closes within eight
+// minutes. After an internal error, a timeout or an unknown error, it replaces the connection, at most once a second.
 package amqp1
 
 import (
@@ -53,7 +75,7 @@ type Config struct {
 	// Source is the source attribute of every event. Default: [cloudevents.DefaultSource].
 	Source string
 	// Prefix goes before the topic in its address. If the address begins with /queues/ or /exchanges/,
-	// as those of RabbitMQ do, the topic is percent-encoded.
+	// as those of RabbitMQ do, the topic is percent-encoded. Encode the prefix yourself.
 	Prefix string
 	// Address maps a topic to its address, in place of Prefix. The result is used as it is. An empty
 	// result fails the message permanently.

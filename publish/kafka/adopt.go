@@ -98,6 +98,7 @@ func (pl *plan) create(ctx context.Context) error {
 }
 
 // beginning returns where a partition without a position begins. Added says that it is younger than the consumer.
+// Such a partition is read from its first offset, whatever its timestamps.
 func (pl *plan) beginning(ctx context.Context, p partitionOf, added bool) (point, error) {
 	first, existed := pl.lostPosition(p)
 	switch {

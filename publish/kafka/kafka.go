@@ -59,10 +59,14 @@
 // The stale relay then fences the owner. The owner's call fails as Unavailable, and its next call
 // fences the stale relay. Until the owner has published, only the lease stops a stale relay.
 //
+// Kafka cannot end a transaction while one of its topics lacks in-sync replicas. The whole lane
+// then waits, with its other topics.
+//
 // The user needs Write and Describe permissions on the transactional ids.
 //
 // Do not use transactions with Kafka 4.3.0 to 4.3.2, or 4.4.0. If a partition has no leader just after a commit,
-// those brokers never finish the transaction there, and its consumers stop (KAFKA-20734).
+// those brokers never finish the transaction there, and its consumers stop (KAFKA-20734). Aborting the
+// transaction loses accepted messages, which then need a replay. Kafka 4.2.2 does not have this bug.
 //
 // # Receiving
 //
@@ -80,9 +84,6 @@
 // instance move at once, and those of a dead one after about seven seconds. An instance that waits for room
 // in its backlog stays in the group, and does not delay a rebalance.
 //
-// Set the topics' retention above the consumer's longest outage, and do not compact topics whose every
-// record counts. If a partition no longer has the position, the source reports a loss and goes on.
-//
 // A source creates no topic. It fails if all its topics are missing. If only some are, it reports that as
 // a failure, reads the others, and adds a topic within seconds of its creation. It reads a topic that
 // is created anew from its start. That needs Kafka 2.8; on older brokers, stop all instances first.
@@ -92,6 +93,36 @@
 //
 // A source holds about 8 MiB of compressed records for each broker, or two batches if those are larger.
 // If records compress very well, pass a smaller [kgo.FetchMaxBytes].
+//
+// # Losses
+//
+// Set the topics' retention above the consumer's longest outage, and do not compact topics whose every
+// record counts: the source cannot see what compaction removes. It reports a [receive.Loss] in these cases:
+//
+//   - Retention deletes unread records. The source goes on at the oldest record. Its count of missing
+//     offsets includes transaction markers.
+//   - A partition loses its newest records. The source goes back to where the log differs from what it has read,
+//     or at least a day if the broker cannot show that place. It misses the loss if it had read none of those records.
+//   - The topic is deleted. If it is created anew while no instance runs, the source notices only if it has
+//     a position and the brokers' addresses are unchanged.
+//   - Another consumer uses the group, even one on a clone of the database. The source reads again what
+//     another outbox's consumer took.
+//   - The group is gone, and there is no position. The source goes back at least a day, and reports a loss if that skips
+//     records or the partition has dropped some. Before Kafka 2.8, topics have no ids, so this happens even with a position.
+//   - The database is restored from a backup without positions. The source misses this if the group's last
+//     acknowledged record is gone, was aborted or has an old timestamp.
+//
+// # Failing over to a mirror
+//
+// Let MirrorMaker copy the group's offsets (sync.group.offsets.enabled=true), and keep the records' timestamps.
+// The source goes on at the copied offset, or earlier if a record before that offset is newer than all that it
+// has read. It reports the change of topic as a loss, because the mirror may lack the newest records.
+//
+// A copied offset is usually a little early, so some records come again. The inbox drops repeated CloudEvents.
+// Plain records have new ids in the mirror, and are handled twice.
+//
+// Fail back in the same way. If you set the offsets by hand, also run "outbox skip", because the
+// consumer may still have its old position in the first cluster.
 package kafka
 
 // Where to change what:
@@ -130,8 +161,10 @@ type Config struct {
 	// names all. Default: only traceparent and tracestate.
 	PlainHeaders []string
 	// Base64Keys names the topics whose records have binary keys, by the message's topic or by Kafka's; "*" names all.
-	// There a message's key must be in standard base64, or it fails permanently. The decoded bytes are the record's
-	// key, and choose its partition. Default: none.
+	// There a message's key must be in standard base64, or it fails permanently. That means with padding, and without
+	// the line breaks that PostgreSQL's encode and MySQL's TO_BASE64 add. The decoded bytes are the record's
+	// key, and choose its partition. A schema registry puts the schema's id into those bytes, so a new key
+	// schema makes new keys. Default: none.
 	Base64Keys []string
 	// Partitioner chooses a key's partition. Changing it moves keys to other partitions.
 	// Default: [Murmur2].

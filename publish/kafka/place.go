@@ -112,6 +112,10 @@ func (pl *plan) place(ctx context.Context) (map[partitionOf]*cursor, error) {
 }
 
 // choose decides between a partition's position and the group's offset.
+//
+// The position wins if the group is missing, or is ahead as after a failover of the database. The group
+// wins if it is behind, as after a reset of its offsets, or if an operator has confirmed a skip.
+// A skip that a restore has brought back leads to the same offset as before.
 func (pl *plan) choose(ctx context.Context, p partitionOf) (point, error) {
 	at, group := pl.positions[p], pl.commits[p]
 	switch {

@@ -25,6 +25,12 @@ type SourceConfig struct {
 	Group string
 	// Base64Keys names those of Topics whose records have binary keys; "*" names all. The receiver gets
 	// these keys in standard base64, as a producer writes them for [Config.Base64Keys]. Default: none.
+	//
+	// Above 384 bytes, or with receive.Config.KeyHeader, a handler finds the key in the header originkey instead.
+	// A message from an outbox keeps the key that it was enqueued with.
+	//
+	// In other topics, a key that is not text is percent-encoded. The two encodings count as different
+	// keys, so let the consumer finish its backlog before you add or remove a topic here.
 	Base64Keys []string
 }
 

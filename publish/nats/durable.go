@@ -23,6 +23,7 @@ const (
 )
 
 // creatorKey names the metadata that holds the identity of the outbox that has created a durable.
+// A database that is restored from before the durable existed recognizes it by that, and reads from its start.
 const creatorKey = "outbox.creator"
 
 // durable is a consumer on the server, as one connection sees it.

@@ -17,7 +17,8 @@
 // a leader is [relay.Unavailable]. A full stream or account is [relay.Backpressure].
 //
 // If the account maps subjects, set Config.Stream. Without it, a stream that is down
-// looks like a missing one.
+// looks like a missing one. A stream in another account looks missing even then, so raise
+// Config.MissingGrace for it.
 //
 // # What JetStream promises
 //
@@ -37,8 +38,9 @@
 //     consumer's filter matches. [Publisher.Probe] warns if it has no consumer at all.
 //   - Use NATS 2.11 or later. A 2.10 cluster can acknowledge a retry that it never
 //     stored. The publisher detects that. [Publisher.Probe] warns of an older server.
-//   - A cluster can know the id of a message that it has refused or not yet stored. The
-//     publisher then sends the message without the id, so it may be stored twice.
+//   - A cluster can know the id of a message that it has refused or not yet stored. For
+//     example, 2.10.27 and 2.11.8 keep the ids that a full stream refuses. The publisher
+//     then sends the message without the id, so it may be stored twice.
 //
 // # Order
 //
@@ -57,7 +59,11 @@
 // The consumer's position in the stream is stored with its messages. If the durable is ahead of it, as after a failover of
 // the database, the source reads the missing messages from the stream. It reports a [receive.Loss] if the stream no longer has
 // them, or if another consumer uses the durable. If another program has moved a durable that you created while the source was stopped,
-// the source waits for an operator. It never deletes a durable. docs/deliver/brokers/nats.md lists what it cannot see.
+// the source waits for an operator. It never deletes a durable.
+//
+// If the durable is deleted, the source creates it again at the position. If you create it anew at an earlier sequence, the
+// source goes back there. At a later sequence, it waits for an operator. In a mirror of the same name, the
+// source keeps its position if the mirror has the message there.
 //
 // JetStream splits messages among instances and redelivers them out of order. But it numbers all
 // deliveries of a durable, so an instance notices each one that it did not get. It then reads the missing
@@ -86,6 +92,28 @@
 //	$JS.API.CONSUMER.CREATE.S.>  if the durable is missing
 //	$JS.API.STREAM.NAMES         if SourceConfig.Stream is empty
 //	$JS.API.STREAM.INFO.S        optional: to refuse a subject that S cannot carry, and to judge losses better
+//
+// # Losses
+//
+// The source reports a [receive.Loss] in these cases:
+//
+//   - The stream's limits or a purge drop unread messages. The server does not say which subjects it dropped,
+//     so a source with a filter reports a possible loss if it was stopped or behind.
+//   - The database loses messages that the stream has removed.
+//   - The durable of an interest stream is deleted while messages wait or arrive.
+//   - The stream is created anew, or loses its end in a power failure. The source reads the new messages
+//     that reuse old sequences.
+//   - Another consumer uses the durable. The source also reads what the other took, if the stream still has it.
+//   - There is no position, and the durable is deleted or the inbox lacks the last acknowledged messages.
+//     Without a position, a purge may go unseen.
+//
+// It cannot see a message removed from the middle of the stream, or a power failure that takes only unread messages.
+// With a filter, it cannot see what an interest or work-queue stream drops, or what any stream drops during an election or
+// stall of under 15 seconds. With a filter and without the permission for STREAM.INFO, it misses all dropped messages.
+//
+// A report can be false. Without that permission, this happens if the durable is new and the message at the position is gone.
+// With a filter on a clustered work-queue stream, it happens if a database write takes longer than the durable's ack_wait.
+// A restore can also cause a report, if the backup is older than the durable or holds a pending "outbox skip".
 package nats
 
 // Where to change what:

@@ -26,6 +26,8 @@ type SourceConfig struct {
 	// or else the whole stream.
 	Subjects []string
 	// Durable names the durable consumer that all instances share. Default: the consumer's name.
+	// A durable under a new name starts at the oldest message. If one consumer reads two brokers' streams of the
+	// same name, give the durables different names. Otherwise the second stream looks like the first one, created anew.
 	Durable string
 	// Domain is the JetStream domain, for a stream behind a leaf node. Default: the server's own.
 	Domain string

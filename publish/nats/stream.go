@@ -13,6 +13,7 @@ import (
 
 // trySettings returns the stream's settings and state, or nil if they are unknown.
 // It uses a connection of its own, because the permission is optional and a denial ends a connection.
+// A timeout has the same effect as a denial, until the source connects again.
 func (s *Source) trySettings(ctx context.Context, cfg SourceConfig) *jetstream.StreamInfo {
 	ctx, broken := context.WithCancelCause(ctx)
 	defer broken(nil)

@@ -20,6 +20,7 @@
 //
 // Pub/Sub takes 100 attributes of 1,024 bytes. An event that needs more goes in JSON form, with the content type
 // [cloudevents.ContentType]. It still has ce-id, ce-source, ce-type, ce-subject and ce-topic, for filters. [Decode] reads both forms.
+// In JSON form, the payload may have only about 5.6 MB, and a topic with a schema refuses the event.
 //
 // Pub/Sub drops no duplicates, so consumers need an inbox.
 //
@@ -28,8 +29,13 @@
 // A message's key is its ordering key. Pub/Sub keeps a key's order within one topic and one region, and only for
 // subscriptions that were created with message ordering. All relays of an outbox must therefore use the same region's endpoint.
 //
-// A request has one ordering key. So the publisher sends a request for each key, and many at a time. Messages
-// without a key share requests.
+// The empty key is sent as a hash, because Pub/Sub would take it for no key.
+//
+// # Throughput and cost
+//
+// Pub/Sub takes about 1 MB a second for each key. A request has one ordering key. So the publisher sends a request
+// for each key, and up to 256 at a time in each call. Waiting messages of one key share a request, and so
+// do messages without a key.
 //
 // # Topics without a subscription
 //
@@ -41,6 +47,13 @@
 // A [Source] pulls from a subscription that exists, and that all its instances share. It extends the deadline of the messages
 // that it holds until they are stored, and never returns one. A failing database therefore does not move messages to a
 // dead-letter topic. Pub/Sub does not report how many messages wait.
+//
+// An instance holds up to 2,000 messages. If it stops before they are stored, their keys wait for the subscription's
+// acknowledgement deadline.
+//
+// The source refuses a subscription without message ordering. If it cannot read the settings at its start, it warns, pulls
+// anyway, and checks them later. It reports a loss if the subscription is deleted, expires or is detached, or if
+// its topic is deleted. It misses the loss if the subscription is created anew before it looks.
 package pubsub
 
 import (
@@ -61,13 +74,13 @@ type Config struct {
 	// Source is the source attribute of every event. Default: [cloudevents.DefaultSource].
 	Source string
 	// Topic maps a topic to the name of a Pub/Sub topic in the project. An invalid name fails the message permanently.
-	// Default: the topic itself.
+	// A name has 3 to 255 of a-z, A-Z, 0-9 and -_.~+%, with a letter first and not "goog". Default: the topic itself.
 	Topic func(topic string) string
 	// MissingGrace is how long a topic may be missing, or have no subscription. A negative value
 	// refuses its messages at once. Default: no limit.
 	MissingGrace time.Duration
 	// PlainHeaders names the message headers that also become attributes under their own names, as far as
-	// Pub/Sub's limits allow; "*" means all.
+	// Pub/Sub's limits allow; "*" means all. A name that begins with "goog" is left out.
 	PlainHeaders []string
 	// Logger gets a warning if a topic's subscriptions cannot be listed. Default: [slog.Default].
 	Logger *slog.Logger

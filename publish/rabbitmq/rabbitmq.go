@@ -97,6 +97,9 @@
 // readers on standby, so each instance also consumes an empty auto-delete queue, whose name is the queue's with the suffix
 // ".outbox-readers". Without the permissions configure and read on that queue, the source logs a warning.
 //
+// The source misses a deleted queue if something else declares it again first, such as a publisher with Config.CreateQueues.
+// On a quorum queue with a single active consumer, it misses a reader that is not an outbox's consumer.
+//
 // The source takes up to 500 messages ahead, and stops reading while their headers and bodies fill 32 MiB. It may hold them
 // for hours while the backlog is full, so it lifts the consumer timeout of RabbitMQ 4.3. Older
 // servers close the channel at that timeout. Another instance then takes over, in order.
@@ -132,7 +135,7 @@ type Config struct {
 	// topic, which selects the queue of that name.
 	Route func(topic string) (exchange, key string)
 	// CreateQueues creates missing queues of the default exchange as a [Source] would: as quorum queues with a
-	// single active consumer and, in effect, no delivery limit. Default: off.
+	// single active consumer and, in effect, no delivery limit. RabbitMQ allows no basic.get on such a queue. Default: off.
 	CreateQueues bool
 	// AllowUnrouted accepts a message that a named exchange routes to no queue, as is normal for an event without
 	// a subscriber. The broker drops it. Default: off, so it waits for MissingGrace and then fails permanently.
@@ -151,6 +154,9 @@ type Config struct {
 	PlainHeaders []string
 	// Properties names the message headers that also set the property of the same name: correlation_id, reply_to, app_id,
 	// content_encoding, expiration or priority. A value that does not fit fails the message permanently. Default: none.
+	//
+	// An expiration is in milliseconds, up to 4294967295, and a priority is from 0 to 255. The others take 255 bytes.
+	// The reply_to must not be amq.rabbitmq.reply-to, because the reply would go to the relay.
 	Properties []string
 }
 

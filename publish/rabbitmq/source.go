@@ -27,7 +27,8 @@ type SourceConfig struct {
 	// fanout exchange. A direct exchange needs its keys.
 	RoutingKeys []string
 	// SingleInstance reads any classic or quorum queue, and logs a warning where the source would refuse it. Run only one
-	// instance. It waits while the queue has another consumer. Default: off.
+	// instance. It waits while the queue has another consumer. To count those it may open a second connection,
+	// as it also does if it cannot read the queue's arguments. Default: off.
 	SingleInstance bool
 	// Logger gets a warning for each queue setting that may lose or reorder messages. Default: [slog.Default].
 	Logger *slog.Logger

@@ -36,6 +36,9 @@ func New(client *redis.Client, cfg Config) (*Publisher, error) {
 // Connect returns a publisher with its own connections to one server. It does not wait for the
 // server: messages are [relay.Unavailable] whenever it cannot be reached. Options give the address
 // and the credentials. Connect overrides retries and timeouts.
+//
+// The publisher follows a host name that moves to another server: it reconnects after a
+// READONLY error and, by default, every 30 seconds.
 func Connect(options *redis.Options, cfg Config) (*Publisher, error) {
 	if err := checkServer(options); err != nil {
 		return nil, fmt.Errorf("redis publisher: %w", err)

@@ -42,6 +42,9 @@
 // because Redis continues after a refused XADD. The relay therefore keeps one message per key
 // in flight, for many keys at once.
 //
+// Unlike the other brokers' publishers, this one does not check pauses and deadlines again after
+// waiting for a connection.
+//
 // # Receiving
 //
 // A [Source] reads through a consumer group that all its instances share. It creates a missing stream or
@@ -55,13 +58,19 @@
 // The consumer's database holds each stream's position. If the group gets ahead of it, as after a failover or
 // a restore of the database, the source reads those entries again. If another program has moved the group, the stream waits
 // for an operator; see docs/consume/failover.md. To tell streams of one name apart, the source adds the
-// group ~outbox-stream-id to each. Nobody reads that group.
+// group ~outbox-stream-id to each. Nobody reads that group. Replicas and copies keep it, so the position survives
+// a change of address. If one consumer reads both a stream and its copy, first destroy that group in the copy.
+//
+// If XGROUP SETID or a failover of Redis moves the group back, the source follows it. If the group is deleted, the source
+// creates it again at the position.
 //
 // The source deletes no entries. Trim the streams yourself, and keep what a restore of the database
 // would need: the source skips an entry that is gone, and reports the loss.
 //
 // The field "data" is the body, and the other fields are headers. If a plain entry has no such field,
 // its body is a JSON object of its fields, which must be UTF-8. receive.Config.BodyField names another field.
+// If an entry is undecodable for lack of that setting, name the field and requeue the dead letter. For an entry above
+// about 750 KiB, move the group back instead.
 //
 // For each stream, an instance holds about 4 MiB of entries. If
 // entries suddenly grow, it holds up to 32 more.
@@ -71,6 +80,29 @@
 //	ACL SETUSER name ~stream +xreadgroup +xpending +xrange +xack +xinfo|groups +xgroup|create
 //
 // To see all losses, it also needs +xinfo|stream +xinfo|consumers +xgroup|setid.
+//
+// # Losses
+//
+// The source reports a [receive.Loss] in these cases:
+//
+//   - A trim drops unread entries. Counting them needs Redis 7. If the group began in the middle of the stream
+//     or was moved there, the number is unknown until the source has caught up.
+//   - An entry is dropped after an instance has read it, and the database lacks it.
+//   - The stream is deleted or replaced. The source reads again from a day ago, or from when it last caught up if that is
+//     earlier. If the entries' ids are not timestamps, it starts at the oldest entry.
+//   - Another consumer uses the group, even one with a clone of the database. The source also reads what another
+//     outbox's consumer took.
+//   - There is no position, and the group is deleted or has passed recent entries that the database lacks. If those
+//     entries directly follow an old position and their ids are timestamps, the source reads them again instead.
+//
+// It cannot detect these:
+//
+//   - A failover or a crash of Redis takes unread entries. No later entry is skipped. The source logs a warning
+//     if the stream ends before its position.
+//   - XDEL removes an unread entry from the middle of the stream.
+//   - A restored backup holds a pending "outbox skip", which then also covers older entries that were not skipped.
+//   - A backup from before the stream's first use is restored, while the source is stopped and the last entry
+//     read is over a day old.
 package redis
 
 // Where to change what:
@@ -120,6 +152,8 @@ type Config struct {
 	// NoDeduplicate turns off XADD's IDMP option, which makes Redis 8.6 and later drop recent
 	// duplicates. Setting Replicas also turns it off: when Redis 8.6 drops a duplicate, WAIT does not
 	// wait until the original is replicated. Default: IDMP is used if the server accepts it.
+	//
+	// By default a stream remembers about 6,000 messages for 100 seconds; XCFGSET raises both limits.
 	NoDeduplicate bool
 }
 

@@ -1,7 +1,8 @@
 // Package sns publishes to topics of Amazon SNS. A message is accepted when SNS lists it as
 // successful in its answer to PublishBatch. Consumers read a subscribed queue with package sqs.
 //
-// Messages, names and order are as in package sqs. Only a FIFO topic with FIFO queues keeps order.
+// Messages, names and order are as in package sqs, except that a name may have 256 characters. Only a FIFO topic with
+// FIFO queues keeps order. The limit of ten attributes holds here too, because SNS would not deliver more of them raw.
 //
 // # What SNS does not promise
 //

@@ -27,6 +27,10 @@ type SourceConfig struct {
 	Queue string
 	// Unwrap lists the ARNs of SNS topics whose subscriptions lack raw message delivery. The source takes their
 	// messages out of SNS's envelope, and does not check its signature. Default: every body is the message itself.
+	//
+	// An unwrapped plain message gets SNS's topic and id. For a topic that is not listed, the source warns, and the whole
+	// envelope is the message. Without receive.Config.Plain, that makes a dead letter, which a requeue does
+	// not unwrap. List the topic, discard those dead letters, and have the producer replay them.
 	Unwrap []string
 	// Visibility is how long SQS hides a message after the last sign of life from the instance that has it. A crash holds up
 	// that message's key for so long. It replaces the queue's setting, and is in whole seconds. Default: 30s.

@@ -7,18 +7,28 @@
 // breaks, is in data_base64. The trace context and Config.PlainHeaders are also message attributes. [Decode] restores the message.
 // For consumers that expect only the payload, set Config.PlainBody.
 //
+// A message fails permanently if the event and its attributes exceed 1 MiB or the queue's MaximumMessageSize, or if
+// AWS or a proxy refuses the size of its request (HTTP 413).
+//
 // # Order
 //
-// Only a FIFO queue keeps order, and only among its own messages. The group id is the key, or a hash of a key that
-// SQS would refuse. A message without a key is its own group. The queue drops a repeat for five minutes, but not a replay.
+// Only a FIFO queue keeps order, and only among its own messages. The group id is the key. A key that is empty, has
+// more than 128 characters, or has a space or anything but printable ASCII, becomes "sha256-" and its hash.
+// A message without a key is its own group. The queue drops a repeat for five minutes, but not a replay.
 //
 // The publisher is not a [relay.Orderer], because SQS may refuse an entry and store the later ones of its group.
+// A request has up to ten messages of one topic and one lane, all with different keys. So each message of a key takes one round trip.
 //
 // # Receiving
 //
 // The instances of a [Source] compete for one queue, and no other program may read it. While an instance holds a
 // message, SQS hides the later ones of its group. The source extends that time until the message is stored.
-// So a failing database does not move messages to a dead-letter queue.
+// So a failing database does not move messages to a dead-letter queue: only crashes, stops and lost connections raise
+// a message's receive count. While the database fails or the backlog is full, each reader holds at most one batch,
+// for up to 12 hours. An idle instance makes 24 requests a minute.
+//
+// A plain message's attributes are its headers, and its FIFO group is its key. Its topic is the queue's
+// name without ".fifo", and its id comes from SQS's MessageId.
 //
 // # The SDK's configuration
 //
@@ -51,17 +61,20 @@ type Config struct {
 	// Source is the source attribute of every event. Default: [cloudevents.DefaultSource].
 	Source string
 	// Queue maps a topic to a queue; see [Config.QueueName]. An empty result fails the message
-	// permanently. Default: the topic itself.
+	// permanently, and so does a name of more than 80 characters. Default: the topic itself.
 	Queue func(topic string) string
 	// Standard chooses standard queues, which do not keep order. Default: FIFO queues.
 	Standard bool
 	// MissingGrace is how long a queue may be missing. A negative value refuses its messages at once. Default: no limit.
 	MissingGrace time.Duration
 	// PlainHeaders names the message headers that also become message attributes; "*" means all.
-	// A message with more than ten of them fails permanently.
+	// A message with more than ten of them fails permanently, or with more than nine if it has a plain body.
+	// The trace context, ce_type and content-type are left out if the room is needed. So is a header whose value
+	// is empty, or whose name has anything but letters, digits, "_", "-" and single dots.
 	PlainHeaders []string
 	// PlainBody names the topics whose body is only the payload, by the message's topic or the queue's name; "*" means all.
 	// The attributes ce_id, ce_type and content-type go with it. A payload that is empty or not text fails permanently.
+	// Text is UTF-8 without U+FFFE, U+FFFF, or a character below the space other than tab, CR and LF.
 	// Default: every body is a CloudEvent.
 	PlainBody []string
 	// Logger gets a warning if two names lead to one queue. Default: [slog.Default].
@@ -126,7 +139,7 @@ func (c *client) send(ctx context.Context, queue string, entries []*amazon.Entry
 }
 
 // Probe tries the login, and warns if order is not kept. If all topics go to one queue, it also warns of that queue's
-// settings. To find out, it calls Config.Queue with made-up topics.
+// settings. To find out, it calls Config.Queue with made-up topics. Otherwise it tries the login with the topic "outbox-probe".
 func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	return p.shared.Probe(ctx, "Amazon SQS at "+p.client.base, inspectRight, func(ctx context.Context, queue string) ([]string, error) {
 		s, err := p.client.inspect(ctx, queue)

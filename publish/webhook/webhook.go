@@ -16,7 +16,8 @@
 // Each request has a webhook-id, which changes only for a replay, and a webhook-timestamp, the
 // time of the attempt. With Config.Secrets, webhook-signature signs both and the body as
 // Standard Webhooks specifies; [Verify] checks it. In binary mode the attributes are outside
-// the body, so they are not signed.
+// the body, so they are not signed. Python's standardwebhooks 1.4 works with HMAC signatures,
+// but not with ed25519: it names that scheme v2a instead of v1a.
 //
 // # What its answer means
 //
@@ -25,12 +26,17 @@
 //   - 410 with Config.GonePause: [relay.Backpressure]. The publisher sends nothing more to
 //     that URL, as Standard Webhooks asks, and its messages wait.
 //   - 429 or 502 to 504 with Retry-After: [relay.Unavailable]. The publisher sends nothing
-//     to the host for that long. With other answers, Retry-After delays only the message.
+//     to the host for that long, up to a year. With other answers, Retry-After delays only
+//     the message, up to relay.Config.RetryMax, and costs it an attempt.
 //   - 502 to 504, or no connection: [relay.Unavailable].
 //   - 3xx and other 4xx: [relay.Unavailable] for 30 seconds, or [relay.Backpressure] for
-//     429. After that, a failed attempt. Redirects are not followed.
+//     429. After that, a failed attempt, so that a few refused messages cannot hold up the
+//     others. The 30 seconds start again once the URL has given no such answer for ten
+//     minutes. Redirects are not followed.
 //   - other 5xx, or no answer on a connection: a failed attempt, because the message may
 //     be the cause. By default a relay retries for about three days.
+//
+// A response's body is never logged or stored.
 //
 // With [Hosts], a 3xx or 4xx answer concerns only its URL, so the host's other URLs go on. A 429 is
 // [relay.Backpressure], and never costs an attempt. Without Retry-After, it also lowers the host's concurrency.
@@ -58,6 +64,11 @@
 // Relays that share a publisher take turns, and so do the topics of each relay. A topic counts as
 // slow for a relay if its requests take over a second. Slow topics share a separate concurrency
 // limit, so they do not hold up the other topics.
+//
+// It takes two slow requests to make a topic slow, and one quick answer to end that. A request that lasts
+// over a second frees its slot in the quick topics' limit, so the host can get more than the sum of both
+// limits. Many topics that slow down together delay the others once: with the defaults, 40 such topics
+// cause a delay of ten seconds.
 package webhook
 
 // Where to change what:
