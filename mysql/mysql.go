@@ -28,6 +28,18 @@
 // InnoDB keeps deleted rows while an older snapshot is open. Polls skip them with a floor; see
 // [dialect.Sweeper]. A relay's reads pass over them, because the servers cannot tell for sure
 // that no message will appear below a floor. So reads get slower until that snapshot ends.
+//
+// A pool of one connection cannot renew a lease while a consumer's handler runs. There, a handler's
+// Timeout above two thirds of the lease costs a further transaction.
+//
+// # Locks
+//
+// At SERIALIZABLE, Cancel blocks a producer that schedules an id just below the canceled one. The
+// default ids rise, which avoids that. Concurrent cancels through a Tx that cannot query can deadlock
+// even on different ids, except at READ COMMITTED.
+//
+// With revisions at REPEATABLE READ or above, MariaDB's innodb_snapshot_isolation fails an enqueue if
+// another producer has used the key since the snapshot began. Retry the transaction.
 package mysql
 
 // The engines share their file names; docs/internals/writing-an-engine.md lists them. Start with these:

@@ -44,6 +44,11 @@ const poolSize = 20
 // If a context ends or a read times out during a statement, the pool ends that session on the server, over one further
 // connection. So raise readTimeout for statements that take long. Each session holds a named lock for that purpose,
 // which makes RDS Proxy and Vitess pin it. The option kill_abandoned=false turns the lock and the kill off.
+// The lock, outbox_session_…, needs no privilege and costs two round trips per connection.
+//
+// A session survives if its process dies, if the server refuses GET_LOCK, or if KILL cannot reach the same server
+// within a minute. Its wait for a table then ends after lock_wait_timeout. Open lowers that setting to a second less
+// than readTimeout, but not below 29 seconds. It keeps a value from the DSN, or a lower one from the server.
 //
 // If the server has reached a limit on connections, calls wait for those that are open. After
 // five seconds the pool tries to open more, and from then on may keep all its connections idle.

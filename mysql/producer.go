@@ -62,6 +62,7 @@ var _ dialect.Canceler = (*store)(nil)
 //
 // The snapshot may be too old to show the row. So if it shows none, Cancel checks the latest state with an insert,
 // which locks no gap. Only if the snapshot proves outdated, or tx cannot read, does Cancel search.
+// Cancel deletes the inserted row again, but triggers and the binary log see it.
 func (s *store) Cancel(ctx context.Context, tx dialect.Tx, id [16]byte) (canceled bool, err error) {
 	defer func() { err = explain(ctx, err) }()
 	pos, err := dialect.LookUp(ctx, tx, s.sql.findScheduled, id[:])

@@ -54,6 +54,7 @@ func (s *store) identify(ctx context.Context, tx *sql.Tx) (relative, error) {
 	return relative{}, nil
 }
 
+// tidb describes TiDB. By default its AUTO_INCREMENT also does not rise across servers, which would reorder keys.
 func tidb(version string) relative {
 	return relative{
 		name: "TiDB " + version,
@@ -62,6 +63,7 @@ func tidb(version string) relative {
 	}
 }
 
+// vitess describes Vitess. It refuses only a keyspace that is known to have several shards.
 func vitess(version, database string, shards []string) relative {
 	r := relative{name: "Vitess " + version}
 	if keyspace, n := keyspaceOf(database, shards); n > 1 {

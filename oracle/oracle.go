@@ -23,6 +23,8 @@
 // go-ora refuses all transaction options. Outbox.InTx, Inbox.Handle and consumers accept
 // [database/sql.LevelReadCommitted] all the same.
 //
+// A statement of up to 1,000 rows takes two round trips, and four more for each value over 2,000 bytes.
+//
 // # Routines
 //
 // The functions for producers in other languages write, so call them from PL/SQL, not from a query:

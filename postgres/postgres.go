@@ -14,6 +14,17 @@
 // Every statement is written for READ COMMITTED, and the engine's transactions ask for
 // it. Once Check has seen a stricter default, single statements get such a transaction
 // too. A relay calls Check when it starts.
+//
+// # Query plans
+//
+// Frequent statements use their indexes whatever the statistics say, with these exceptions:
+//
+//   - Under plan_cache_mode=force_generic_plan, purges, Cancel and deletes from the inbox may scan
+//     a table. So may the recording of published messages, with a wrapped driver or a stricter
+//     default than READ COMMITTED.
+//   - The routine outbox_cancel may scan outbox_parked if the session has called it while that
+//     table was empty. ANALYZE ends that.
+//   - Statements may scan outbox_lane and outbox_control, which grow only under an old snapshot.
 package postgres
 
 // The engines share their file names; docs/internals/writing-an-engine.md lists them. Start with these:

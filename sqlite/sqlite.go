@@ -23,6 +23,24 @@
 // memory instead of polling in SQLite's busy handler. Apart from the queue, it keeps only hints.
 // Producers, consumers, readers and other processes bypass the queue.
 //
+// # Other drivers
+//
+// With mattn's or glebarez's driver, do not use cache=shared: your statements would fail with
+// "database table is locked" beside a relay.
+//
+// With mattn's, a trigger that refuses to delete a message makes the whole lane wait. To hold
+// only that key, begin the trigger's text with "CHECK constraint failed".
+//
+// With ncruces's, a canceled call may return the driver's "interrupted" instead of the
+// context's error.
+//
+// glebarez's driver keeps the write lock when your own or a handler's commit fails, so avoid
+// deferred foreign keys.
+//
+// Importing this package or outboxtest registers modernc.org/sqlite as the driver "sqlite". If
+// the program also has glebarez's driver, that driver keeps the name. If you call
+// [database/sql.Register] yourself, choose another name.
+//
 // # Enqueue in plain SQL
 //
 // A program in any language may insert a message in its own transaction:

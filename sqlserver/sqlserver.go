@@ -39,6 +39,10 @@
 //
 // The driver's login ignores its context until the server first answers. [Open] corrects that.
 // In your own pool, set "connection timeout", which also limits each statement.
+//
+// A wrapper around a transaction must pass [database/sql.Out] on, for Cancel. If it has
+// QueryRowContext, give it QueryContext too: the driver cancels a query whose rows are closed
+// before their end, which can end the transaction.
 package sqlserver
 
 // The engines share their file names; docs/internals/writing-an-engine.md lists them. Start with these:
