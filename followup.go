@@ -13,9 +13,11 @@ import (
 //
 // If a failover makes the handler run again, both copies have this id, and the next service drops the second. It
 // drops that copy even if you have corrected the handler meanwhile. To send corrections, change the name.
+// If a dropped copy has a new revision, a consumer with revisions must skip that revision.
 //
 // The id depends only on m.ID, service and name, and is the same in every release. So give each follow-up of m its own name. If a
-// service runs once for each tenant or region, include that in service.
+// service runs once for each tenant or region, include that in service. An event that sums up a batch
+// cannot have a stable id, because a second run may form other batches.
 //
 // While the first copy is ready or scheduled, enqueueing the second fails with [ErrDuplicateID].
 // If m.ID is zero, as it is outside a handler, the result is zero too, and [Outbox.Enqueue] generates a random id.

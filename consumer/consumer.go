@@ -33,12 +33,35 @@
 //
 // A message whose type has no handler waits an hour for a deploy, and is then dead; see Config.UnknownWait.
 //
+// # Early commits and rollbacks
+//
+// Only the consumer may end a handler's transaction. It notices if the handler has ended it, even if that begins another:
+//
+//   - After a commit, the message is handled if the handler succeeds. Otherwise it is dead, and the committed writes remain.
+//   - After tx.Rollback, the message is retried, and no writes remain.
+//   - After any other rollback, the message is dead if the handler succeeds, and is retried if it fails. Writes
+//     after the rollback may remain, from each attempt.
+//
+// In a batch or a shared transaction, this applies to all calls together, and the first message of each key is dead.
+// The key's later messages may have left writes too. They run again once the key is free, or are dead one after
+// another if the process was killed. The engines' pages in docs/reference/engines have the exceptions.
+//
+// # Failovers
+//
+// A handler's transaction commits only if the database still has the messages that were handled before it. Otherwise
+// the consumer logs "lease lost" and reads the lane again, at no cost in attempts. A background job may still run
+// although the commit that enqueued it was just lost. A purged id looks like a lost one, so purging ids
+// that are only seconds old can repeat their messages.
+//
 // # The pool
 //
 // The handlers of all consumers on a pool leave a fifth of its connections free, and at least two. On an engine with a
 // single writer, or with a pool of up to three connections, handlers run one at a time. A
 // handler that hangs then delays all keys, so keep the timeout short. With a single writer,
 // handlers also leave the lock free for a sixth of the time.
+//
+// If a pgxpool is behind the sql.DB, its size applies. The consumer then calls SetMaxIdleConns(0), so
+// that idle connections go back to the pgxpool.
 //
 // A handler that only calls another service needs no connection. Add it with [HandleWithoutTx]. It then runs
 // at least once, and these limits do not apply to it.
@@ -98,17 +121,20 @@ type Config struct {
 	// Default: 16, or a handler's own Concurrency if that is higher.
 	Concurrency int
 	// UnknownWait is how long a message is retried if no handler has its type, so that a deploy can add one. That costs
-	// no attempts, and holds the message's key. Default: 1h, or [NoWait] with SkipUnknown.
+	// no attempts, and holds the message's key. A restart begins the wait again. Default: 1h, or [NoWait] with SkipUnknown.
 	UnknownWait time.Duration
 	// SkipUnknown skips and logs a message if no handler has its type. See also [Consumer.Ignore].
-	// Default: the message is dead.
+	// During a deploy, an old instance also skips a new type, unless UnknownWait is set too. `outbox replay` brings
+	// skipped messages back within the retention; with Revisions, it needs --new-ids. Default: the message is dead.
 	SkipUnknown bool
 	// Revisions handles each key's messages by their revision, starting at 1, however they arrive. A message
 	// that comes early is retried until its predecessors are there. The producer must set
 	// outbox.Config.Revisions, no other producer may use its keys, and the source must carry all their topics. To start a key
-	// later, or to pass a revision that will never come, see [Consumer.Skip]. Default: false.
+	// later, or to pass a revision that will never come, see [Consumer.Skip]. With Revisions, the source may read a queue that
+	// keeps no order, and messages without a revision then have none. Relay.OnDead must not be PassKey. Default: false.
 	Revisions bool
-	// TxOptions configures the handlers' transactions. Default: the database's.
+	// TxOptions configures the handlers' transactions. After a deadlock or a serialization failure, the handler
+	// runs again within moments, and five such failures in a row cost one attempt. Default: the database's.
 	TxOptions *sql.TxOptions
 	// Outbox configures the outbox that [Open] makes, for example its Schema, or Inject for the traces of background jobs.
 	// Its Prefix must be empty or Name, and its Logger defaults to the one here. Its Inject, Limits and Revisions apply
@@ -162,7 +188,8 @@ type Consumer struct {
 }
 
 // New returns a consumer of the messages in o. It checks cfg and does no I/O. With a Source, o
-// must hold only this consumer's incoming messages, so give it its own prefix.
+// must hold only this consumer's incoming messages, so give it its own prefix. Without one, set
+// cfg.Relay.InboxRetention, or old ids are never purged.
 func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if o == nil || cfg.Name == "" {
 		return nil, fmt.Errorf("new consumer: %w: an outbox and Config.Name are required", outbox.ErrInvalid)

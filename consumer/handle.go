@@ -40,9 +40,12 @@ type handlerFunc func(ctx context.Context, tx any, messages []relay.Message) err
 // not commit or roll back, and must return when ctx ends. Handlers of different keys run concurrently.
 // After a failover, what f enqueues may be published again with a new id; see [outbox.Message.FollowUpID].
 //
+// f must close its rows. If it does not, the commit usually closes them. But the attempt fails on MySQL and MariaDB and
+// in a pgx.Tx, and may fail if another handler or message follows in the same transaction.
+//
 // A type's handlers run in the order in which they were added, in one transaction. Each decodes its own value. If one
 // fails, all roll back. Handle panics if it would mix batches with single messages, different [Begin] functions,
-// or events that name different topics.
+// or events that name different topics. Settings, middleware and metrics cover a type's handlers together.
 func Handle[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Context, tx *sql.Tx, value T) error) {
 	HandleWith(c, c.begin, event, f)
 }
@@ -50,6 +53,9 @@ func Handle[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Contex
 // A Begin begins a transaction of a library's own type, such as pgx's or sqlx's. Handlers get tx. The consumer records
 // messages in own, which is the same transaction, and calls own's Commit or Rollback. The transaction must use
 // db's connections, and must roll back when ctx ends. An error counts as an outage unless [Permanent] marks it.
+//
+// On MySQL, MariaDB and SQLite, own needs a method QueryContext or QueryRowContext. Otherwise the consumer may notice
+// a failover only after the commit.
 type Begin[Tx any] = func(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (tx Tx, own outbox.Tx, err error)
 
 // HandleWith is like [Handle], for a transaction of another type. All handlers of a type need the same begin, so keep a
@@ -62,11 +68,15 @@ func HandleWith[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], 
 }
 
 // HandleBatch is like [Handle], but f gets many messages in one transaction. They are in order within each key, and none
-// was handled before. [Messages] returns their ids and keys, and [Settings] limits their number.
+// was handled before. [Messages] returns their ids and keys, and [Settings] limits their number. Order also holds
+// across types, so batches are smaller if a key's messages alternate between handlers.
 //
 // If f fails, the batch is halved and each half is tried, until the bad message is alone. Only then does it spend an
 // attempt. After a timeout or a deadlock, f may get single messages for a while.
 // So it may see a message several times, and the batch may have just one.
+//
+// [Unavailable] applies to the whole batch, and [RetryLater] to one message. A conflict costs a batch of several
+// messages no attempt. It may cancel the contexts of other batches, which then run again.
 func HandleBatch[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Context, tx *sql.Tx, values []T) error) {
 	HandleBatchWith(c, c.begin, event, f)
 }

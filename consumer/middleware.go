@@ -23,6 +23,7 @@ const (
 //
 // If the consumer has a batch handler or Settings.ShareTx, the calls for several messages may nest. Middleware
 // must then not wait for its own call for another message. A batch handler gets the first message's context.
+// Calling next again retries a message only if it is alone in its transaction.
 type Middleware func(ctx context.Context, m relay.Message, next func(context.Context) (Outcome, error)) (Outcome, error)
 
 // Use adds middleware, for example for traces. The one added first runs first.

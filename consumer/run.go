@@ -18,6 +18,7 @@ import (
 // once the source has counted zero waiting messages twice in a row, which takes five seconds or more, and
 // nothing is left to handle. It returns an error if ctx ends first, or after an idle minute in which no message has left
 // the broker. So a source that cannot count, such as that of Pub/Sub or webhooks, always ends in an error.
+// On SQS and RabbitMQ the count can miss messages, which wait for the next run.
 func (c *Consumer) Run(ctx context.Context) error {
 	if len(c.handlers) == 0 {
 		return fmt.Errorf("consumer: %w: it has no handlers: call Handle before Run", outbox.ErrInvalid)

@@ -15,7 +15,9 @@ import (
 // Settings are a handler's limits. A zero field takes its value from Config.Handlers, or else from the relay's
 // Config, or else has the default.
 type Settings struct {
-	// Timeout bounds one run of the handler, with its transaction. Default: 10s.
+	// Timeout bounds one run of the handler, with its transaction. The calls of a shared transaction have one
+	// Timeout together. A handler that ignores its context is rolled back, but keeps running beside its retry.
+	// While three runs for a message hang, further attempts fail without a run. Default: 10s.
 	Timeout time.Duration
 	// MaxAttempts is the number of failures that makes a message a dead letter. Default: 20.
 	MaxAttempts int

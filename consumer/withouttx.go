@@ -19,10 +19,16 @@ import (
 //
 // f runs at least once. The consumer records the message after f has succeeded, and calls f again if that fails, at no
 // cost in attempts. So pass the [Message]'s ID as an idempotency key. What f writes or enqueues in a transaction of its own
-// may repeat too; see [outbox.Message.FollowUpID].
+// may repeat too; see [outbox.Message.FollowUpID], and treat [outbox.ErrDuplicateID] as success. The record must
+// succeed within a lease. On SQLite or a pool of one connection, it waits for a running transaction, so keep other handlers short.
 //
 // A key's messages run in order, provided that f returns when ctx ends. That also happens if the instance loses its
 // lease, since another may then go on with the key. If one of a type's handlers fails, all run again.
+//
+// A deploy can switch a type between Handle and HandleWithoutTx. Both skip what the other has recorded, but a
+// message that is under way may run in both.
+//
+// The consumer stores and logs f's error. An error of package net/http has the whole URL, with any secret in it.
 //
 // HandleWithoutTx panics if Config.Revisions is set, or if the type has a handler with a transaction. The settings for
 // batches and shared transactions in Config.Handlers do not apply.

@@ -140,7 +140,8 @@ func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
 // After any error it is safe to pass the message again.
 //
 // Give ctx a deadline. Some engines pass it on to the server, which then frees the
-// transaction's locks even if this machine vanishes.
+// transaction's locks even if this machine vanishes. Without one, PostgreSQL relies on TCP
+// keepalive, which takes about a minute and does not work through a proxy or pooler.
 //
 // An empty, overlong or malformed consumer or id yields an [*outbox.InvalidError]. So does
 // the zero UUID, which would make duplicates of all messages that lack an id.

@@ -89,7 +89,8 @@ func (r *Receiver) firstReady(ctx context.Context, lane int) ([]uuid.UUID, error
 	return []uuid.UUID{head.ID}, nil
 }
 
-// reportMixed reports a loss if a producer has come after the consumer. It looks at some messages that were settled lately.
+// reportMixed reports a loss if a producer has come after the consumer. It looks at some messages that were settled lately,
+// so it finds nothing with a retention of zero.
 func (r *Receiver) reportMixed(ctx context.Context, lately time.Duration) error {
 	ids, err := r.settledWithin(ctx, lately)
 	if err != nil {

@@ -20,23 +20,44 @@
 // # Decoding
 //
 // The receiver reads CloudEvents in binary and in JSON form, and with Config.Plain any other message too.
-// Another producer's event gets a UUID of its source and id. The receiver adds headers whose names begin with "origin", such as
-// "origin" and "origintime" for the event's source and time; docs/consume/receiving.md lists them. A key or
-// header that an outbox cannot hold is percent-encoded, and a long key ends in its hash.
+// Another producer's event gets a UUID of its source and id. An event counts as from an outbox, and keeps its id, if it has
+// the attributes topic, sequence and a numeric lane. A plain message's topic is the broker's name for it. A key or
+// header that an outbox cannot hold is percent-encoded, and a long key ends in its hash. A body is never altered.
 //
 // Anything else is stored as it came, without a key, under the type "outbox.undecodable". The relay
 // makes it dead, with the reason. After a requeue, a running receiver decodes it again with its own settings.
+// It is dead again if it still fails, or if no receiver picks it up within an hour.
+//
+// # Headers
+//
+// The receiver adds these headers:
+//
+//   - origin, origintime: the event's source and time.
+//   - originid, originsubject, originpartitionkey, originsequence: those attributes of another producer's event, as
+//     they were sent. Any other attribute that an outbox's events use also gets the prefix "origin", repeated
+//     until the name is free.
+//   - originkey: the broker's key if the receiver chose another, or a key that was too long or not text.
+//   - origintype, origincontenttype: a type or content type that was too long or not text.
+//   - originescaped: the names of the headers whose values are percent-encoded, because they are not UTF-8 or hold a
+//     line break or NUL.
+//   - originvia: a token for each of the last 16 outboxes that received the message. A message that returns to one is dead.
 //
 // # Losses
 //
 // If a source reports a [Loss], the receiver logs it and stores a notice: a message of the type "outbox.lost"
-// that is never due. `outbox health` fails until an operator discards it.
+// that is never due. `outbox health` fails until an operator discards it. A notice survives moves, TTLs, erasures
+// and purges. While 20 are open, each topic gets at most one more an hour.
 //
 // # Failovers and restores
 //
 // The sources of Kafka, NATS and Redis keep their position in the transaction that stores their messages. If the database
 // loses commits, they read those messages again. With any other source, and with direct delivery, a running receiver
 // reports a loss that names the time span. See docs/consume/failover.md.
+//
+// An instance knows only its own commits, since its start and for six days, and checks them every five seconds. So deleting
+// a younger message from both the inbox and the outbox causes a false loss. The replay that a loss suggests begins
+// a minute before the oldest lost message was created. For messages without a time, their arrival counts, so
+// begin earlier if the broker had a backlog.
 //
 // # Privileges
 //
@@ -87,7 +108,8 @@ type Config struct {
 	Owner string
 	// Start is where a new consumer begins: pass time.Now() to skip all that the broker has, or an earlier time. The source must
 	// be a [Starter]. The receiver keeps the earliest Start that it has ever had, so a restart skips nothing, even if the broker
-	// has lost the consumer's position. Default: the oldest message.
+	// has lost the consumer's position. Start does not move an existing group. Kafka compares it with each record's
+	// timestamp, and NATS and Redis with the time when they stored the message. Default: the oldest message.
 	Start time.Time
 	// MaxBacklog is the number of waiting messages at which the receiver stops taking more, of any type. Each instance
 	// may exceed it by a tenth and a batch. Only messages that wait for their turn count. Those that are failed, dead or paused, or
