@@ -17,6 +17,9 @@ var (
 	ErrInvalid = errors.New("invalid")
 	// ErrDuplicateID means that a message with this id is already ready or scheduled. Roll
 	// back the transaction: some engines allow nothing else after it.
+	//
+	// Enqueue notices a duplicate only if both messages are ready, or both are scheduled. If the first
+	// is published, or waits for another reason such as a retry, both are published.
 	ErrDuplicateID = errors.New("message id is enqueued already")
 	// ErrRevision means that a message does not have its key's next revision; see
 	// Config.Revisions. Nothing was written and the transaction is still usable. A

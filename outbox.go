@@ -81,6 +81,10 @@ func (o *Outbox) engine() *engine.Engine { return engine.Of(o) }
 // New returns an outbox on db. It validates cfg and does no I/O; call [Outbox.Check] at
 // startup to verify the database. Every operation except Enqueue uses db. The outbox
 // never closes it.
+//
+// db may be the service's own pool, and must lead to the primary. The outbox leaves no locks,
+// variables, settings or temporary tables in its sessions. MySQL, Vitess and Oracle have rare
+// exceptions, which their pages in the manual describe.
 func New(db *sql.DB, d dialect.Dialect, cfg Config) (*Outbox, error) {
 	if db == nil || d == nil {
 		return nil, fmt.Errorf("new outbox: %w: db and dialect are required", ErrInvalid)

@@ -23,6 +23,9 @@ import (
 // Enqueue writes nothing if a message exceeds a limit ([*InvalidError]) or, with
 // Config.Revisions, has the wrong revision ([*RevisionError]). After any other error,
 // roll tx back. An id that is already ready or scheduled yields [ErrDuplicateID].
+//
+// The number of messages has no limit. PostgreSQL gets them in one statement, or two if only
+// some are delayed. On MySQL and MariaDB, Enqueue splits a large call.
 func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uuid.UUID, error) {
 	if len(messages) == 0 {
 		return nil, nil
@@ -65,6 +68,7 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 // InTx runs f in a transaction. If f returns nil, InTx commits and wakes the relays. If
 // f fails or panics, it rolls back. A commit error has class [dialect.OutcomeUnknown]
 // if the commit may have taken effect. f must leave commit and rollback to InTx.
+// InTx does not retry. opts may be nil, for the database's default isolation level.
 func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx context.Context, tx *sql.Tx) error) error {
 	tx, end, err := dialect.Begin(ctx, o.engine().Dialect, o.db, opts)
 	if err != nil {
@@ -88,10 +92,15 @@ func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx conte
 }
 
 // Cancel takes back a delayed message in tx, and reports whether it came in time. If so, and tx commits, the
-// message is never published and leaves no trace. It reports false if a relay has already taken the message
-// up, if it was canceled before, or if the id is unknown. To reschedule, enqueue it again in the same transaction.
+// message is never published and leaves no trace. To reschedule, enqueue it again in the same transaction;
+// it may keep its id.
 //
-// Until tx ends, relays leave the message alone even if it comes due. After an error, roll tx back. If the
+// Cancel reports false once a relay has taken the message. That happens soon after it is due, even during
+// a pause; an operator can still discard it then. Cancel also reports false if the message has no delay, if it
+// was canceled before, or if the id is unknown.
+//
+// Until tx ends, relays leave the message alone even if it comes due. An operator's requeue or discard of it
+// waits, and blocks its lane meanwhile. After an error, roll tx back. The producer's grants allow Cancel. If the
 // engine's Store is not a [dialect.Canceler], the error matches [errors.ErrUnsupported].
 func (o *Outbox) Cancel(ctx context.Context, tx Tx, id uuid.UUID) (bool, error) {
 	switch {
