@@ -65,7 +65,7 @@ type Config struct {
 	// Defaults: 25ms, 1s.
 	PollMin, PollMax time.Duration
 	// Listen wakes the relay by the engine's signals (see outbox.Config.Notify)
-	// on a connection of its own. Default: false.
+	// on a connection of its own, which it closes instead of returning it to the pool. Default: false.
 	Listen bool
 	// PublishTimeout bounds one call of the publisher. Default: 10s.
 	PublishTimeout time.Duration
@@ -120,6 +120,15 @@ type Config struct {
 	// Tenant says what names a message's tenant: "topic", or a header, as in "header:tenant". The relay then shelves
 	// the backlog of a noisy tenant, so that other tenants pass it. Each key stays in order. The header's name is
 	// case-sensitive, and messages without it count as one tenant's. See docs/deliver/tenants.md. Default: none.
+	//
+	// A tenant is noisy in a lane that is a second behind, if over 32 of its messages of one topic and type wait there.
+	// Up to 32 such backlogs get their own turns, and further ones share a turn. Each takes one of the outbox's
+	// controls, for up to ten minutes after its end. A shelved message past its deadline expires when its turn comes.
+	//
+	// Retries go in the order in which they are due, so an import whose messages fail delays other tenants' retries.
+	// After an outage or timeouts, it rests for up to BreakerMax instead. A key's later messages are held, and follow
+	// their first before any shelf. So an import with very long keys delays other imports, and one with few keys
+	// counts as late, because none of it stays shelved.
 	Tenant string
 	// Observer receives the relay's events. Default: none.
 	Observer Observer

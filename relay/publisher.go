@@ -39,6 +39,11 @@ type Message struct {
 // To add logs or metrics to a publisher, use [Wrap]. A wrapper type of your own needs a method Unwrap() Publisher, or it
 // hides the optional interfaces; see [As]. One that wraps several publishers implements those interfaces itself. Its
 // Unwrap returns a []Publisher, so that the relay finds a consumer among them.
+//
+// Without Unwrap, the relay sends one message per key at a time, does not probe the broker, uses its own retry defaults,
+// and does not see [Destinations]. A wrapped consumer loses its handlers' settings and its checks for a failover.
+// With Unwrap, a call may have several messages of one key. A wrapper that splits the call or fails single messages
+// must then be an [Orderer] that returns false.
 type Publisher interface {
 	// Publish returns one result per message, in the same order. nil means the broker has
 	// durably accepted the message, and a nil slice means it accepted all. Mark errors with
@@ -92,6 +97,13 @@ type Class struct {
 // Destinations is an optional interface of a [Publisher] that serves several brokers. Destination
 // returns the name of a topic's broker. The name appears in events. If one broker asks for a delay
 // with [RetryAfter], the others go on.
+//
+// Controls select a destination by this name, which replaces Config.Destination. A router inside
+// another's route "bank" has names such as "bank/eu".
+//
+// A wrapper without Unwrap hides the names. If Config.Destination or an outer router names that wrapper,
+// the relay confirms a control on a hidden name without obeying it. It notices a hidden router once a message
+// reaches it, but never notices other hidden Destinations, such as those of webhook.Hosts.
 type Destinations interface {
 	Destination(topic string) string
 }

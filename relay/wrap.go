@@ -8,6 +8,9 @@ import "context"
 //
 // It may split the call, or fail some messages itself. Then next refuses each message that would overtake an
 // earlier one of its key. If the middleware returns that error for the message, the relay sends it again at no cost.
+//
+// The errors of next include messages that a pause or a deadline has stopped, so count failures with the event [Attempted].
+// To send topics elsewhere, use a router: while the wrapped broker is unreachable, the relay seldom calls the middleware.
 type Middleware func(ctx context.Context, messages []Message, next Publisher) []error
 
 // Wrap returns a publisher that calls p through m. Relays and routers still find all optional interfaces of p.

@@ -5,6 +5,10 @@
 // each server watches the idle outboxes. Busy ones take turns on the server's connections.
 // An outbox that is locked, broken or unreachable is set aside and tried again. If several
 // entries lead to one outbox, only one serves it. See docs/deliver/shop.md and docs/reference/shop.md.
+//
+// The more outboxes a server has, the longer the intervals between periodic tasks. Among 1,000, a busy
+// outbox is checked and purged every five minutes, and counted every minute. An idle one is checked and
+// purged every three hours, and counted every 35 minutes, or sooner if it has dead messages.
 package shop
 
 // Where to change what:

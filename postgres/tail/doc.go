@@ -20,6 +20,11 @@
 // A Tail uses its own temporary replication slot. The server drops the slot when the
 // connection ends, so a stopped relay retains no log. A relay that is connected but stalled
 // does, up to wal_sender_timeout or max_slot_wal_keep_size. [Watched] reports the lag.
+// Monitor the slot, since a Tail has no flush_lsn in pg_stat_replication.
+//
+// Creating the slot waits for all open transactions that have written, whatever the
+// lock_timeout. Before PostgreSQL 14, if the process is killed meanwhile, the slot stays
+// until those transactions end. A bulk load into any table delays wake-ups.
 //
 // A Tail needs:
 //   - wal_level = logical, or replica from PostgreSQL 19 on;

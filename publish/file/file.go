@@ -26,7 +26,7 @@ type Config struct {
 
 // Publisher appends to a local file, which any number of relays and processes may share. It is
 // safe for concurrent use and keeps order. It reopens the file for each call, so the file may
-// be rotated.
+// be rotated. Readers must ignore an unfinished last line.
 type Publisher struct {
 	path   string
 	source string
