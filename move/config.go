@@ -25,13 +25,16 @@ type Config struct {
 	// Forward lets producers write to the source during the move, and for this long after the
 	// target opens. Their messages reach the target once each and in order per key. A message
 	// enqueued directly on the target can overtake one that is not yet forwarded. An outbox
-	// that counts revisions cannot forward. Default: producers are refused.
+	// that counts revisions cannot forward, and writes to the inbox are never forwarded. For a
+	// message whose id is already waiting on the target, see [Report.Collided].
+	// Default: producers are refused.
 	Forward time.Duration
 	// Grace is how long relays get to release their lanes. The move then takes the remaining lanes by
 	// force, which may publish one batch per lane twice. Default: 5s.
 	Grace time.Duration
 	// Wait is how long one step waits for open transactions, or for the target's relays to learn of a
-	// pause. It waits five minutes longer for a database that does not answer. Default: 1m.
+	// pause. The move fails if a transaction outlasts it. It waits five minutes longer for a database
+	// that does not answer. Default: 1m.
 	Wait time.Duration
 	// Batch is the maximum number of rows in one transaction. A batch also ends at 4 MiB, and shrinks
 	// to fit a server's timeouts. Default: 500.

@@ -51,7 +51,8 @@ type Config struct {
 	ServerAddress string
 	ServerPort    int
 	// Topics lists the topics that get their own series in two counters, two
-	// histograms and outbox.undelivered.age. All others share one. Default: none.
+	// histograms and outbox.undelivered.age. All others share one, named _OTHER. The attribute is
+	// messaging.destination.name on the metrics of attempts, calls and latency. Default: none.
 	Topics []string
 	// Keys puts keys into traces; they may be personal data. Default: their hashes.
 	Keys bool

@@ -35,6 +35,11 @@ about 80 connections; a lower --parallel needs fewer. A run keeps the server bus
 under five minutes if it is idle and nearby. When interrupted, it removes its tables
 and writes a partial --report; a second signal skips that.
 
+To cut connections, it puts a proxy on 127.0.0.1 in front of the server. If it cannot
+log in through the proxy, it warns and skips those scenarios. So give it a host and a
+port, not a Unix socket, and on Oracle turn off the check of the certificate's name.
+If the user may not create routines, it skips the Routine/ scenarios.
+
 It first names any setting that relays refuse or warn of. It prints a line as each
 scenario ends. Without a terminal, it also says what is running after 30 silent
 seconds. It ends with a line for each guarantee: held, held in part, broken, not
@@ -50,7 +55,8 @@ attach to a ticket; it has no password, but errors in it may name the host and u
 
 A slow server breaks no promise. A scenario that reaches --timeout or loses its
 connection is inconclusive. The command then exits with 4, unless another one failed.
-It also exits with 4 if every scenario was skipped.`,
+It also exits with 4 if every scenario was skipped. It exits with 1 if it cannot
+connect or create tables, or if relays would refuse the server.`,
 	Examples: `
   OUTBOX_DSN=postgres://user@host/test outbox conformance --short
   outbox conformance --dsn sqlite:/tmp/try.db --scenario '^Relay/'
@@ -73,7 +79,7 @@ It also exits with 4 if every scenario was skipped.`,
 		fs.DurationVar(&c.timeout, "timeout", 0, "the `time` after which a scenario is inconclusive, not counting --soak; raise it for a slow server; default 10m, or ten times a longer --patience")
 		fs.IntVar(&c.parallel, "parallel", 0, "the `number` of scenarios that run at a time; default 4, and 1 for a file")
 		list := fs.Bool("list", false, "list the scenarios and their promises, and exit")
-		fs.BoolVar(&c.asJSON, "json", false, "print the report as a JSON object at the end")
+		fs.BoolVar(&c.asJSON, "json", false, "print the report as a JSON object at the end, with times in nanoseconds; progress goes to standard error")
 		fs.Func("report", "write the report to this `file`, as Markdown (.md) or JSON (.json); may be repeated", func(path string) error {
 			if ending := filepath.Ext(path); ending != ".md" && ending != ".json" {
 				return errors.New("the name must end in .md or .json")

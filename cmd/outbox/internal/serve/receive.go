@@ -47,8 +47,9 @@ waits for one that is slow or unreachable. Later it waits out failures of the da
 and the broker. SIGINT or SIGTERM stops it with 0.
 
 With --http it serves /metrics, /healthz, /readyz (503: it takes no messages) and the
-page, as outbox relay does. To receive and relay in one process, give an entry of a
-shop file the setting "from"; see outbox config.`,
+page, as outbox relay does. /readyz also fails while the backlog is full, unless the
+outbox is paused. To receive and relay in one process, give an entry of a shop file
+the setting "from"; see outbox config.`,
 	Examples: `
   export OUTBOX_DSN=postgres://app@db/billing OUTBOX_PREFIX=billing
   outbox migrate

@@ -31,8 +31,13 @@ At startup it probes the broker and logs the result.
 
 With --until-empty it exits with 0 when nothing is ready or due, even if dead, held
 or future messages remain. It waits out an unavailable broker, a lost database
-connection or a missing privilege; give --timeout to limit the wait. If the database
-does not answer at startup, it exits with 1, unless --wait-for-database is given.
+connection or a missing privilege; give --timeout to limit the wait.
+
+If the database does not answer at startup, it exits with 1. With --wait-for-database
+it keeps trying and logs the error once a minute; only /healthz passes meanwhile. It
+also waits after a wrong host or port, a pooler's refusal, no match for
+target_session_attrs, or a wrong database on SQL Server or Oracle. A wrong login or
+certificate, missing tables or a read-only server still end it at once.
 
 SIGINT or SIGTERM stops it gracefully: it claims nothing new, finishes and records the
 work in flight, and exits with 0. A second signal stops it at once.
@@ -41,6 +46,12 @@ With --http it serves /metrics for Prometheus, /healthz (503: restart it) and
 /readyz (503: it is not delivering). They show no payloads, keys or ids, and need no
 password, so choose an address that only trusted clients can reach. It also serves
 the page of outbox ui, on loopback or if OUTBOX_UI_TOKEN is set.
+
+/healthz fails after five minutes without a try to poll, or later if you set --lease
+or --poll-max. /readyz fails if messages stand still for a minute, plus any --lease,
+--publish-timeout and --poll-max that you set. It can take 40 seconds to notice a
+PROBLEM, and notices a locked table only once work fails. A pause, a rate limit or a
+WARNING fails neither.
 
 With --config it serves all outboxes of a shop file, runs their receivers, and follows
 changes of the file; see outbox config. With --sleep it sends nothing to an idle
