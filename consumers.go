@@ -52,6 +52,10 @@ type ReceiverState struct {
 	Losses int `json:"losses,omitempty"`
 	// Waiting is the number of messages still in the broker, or -1 if that is unknown. Instances
 	// count the same messages, so do not add their numbers.
+	//
+	// Kafka counts offsets, which include transaction markers and aborted or compacted records. SQS's count is approximate.
+	// RabbitMQ's omits up to 500 messages that another instance holds. Redis cannot always tell, and Pub/Sub and webhooks
+	// never can.
 	Waiting int64 `json:"waiting"`
 	// Full reports whether the receiver waits because the outbox has reached its backlog limit.
 	Full bool `json:"full,omitempty"`
@@ -195,6 +199,7 @@ func positionSelection(topic string, list []position.Position) string {
 // TakeOver lets relays without handlers serve an outbox that the named consumer has served, and records the
 // action. The messages that they publish never reach its handlers. Stop the consumer first: whenever
 // it runs, it takes the outbox back. TakeOver does nothing if no handlers serve the outbox.
+// Unlike relay.Config.TakeOver, it does not check that the consumer has stopped.
 func (p *Operator) TakeOver(ctx context.Context, consumer string) error {
 	o := p.o
 	handlers, err := control.ForTakeOver(ctx, o.engine(), o.db, consumer)

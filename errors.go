@@ -20,6 +20,7 @@ var (
 	//
 	// Enqueue notices a duplicate only if both messages are ready, or both are scheduled. If the first
 	// is published, or waits for another reason such as a retry, both are published.
+	// With revisions, the duplicate takes a revision, and consumers then wait for that one.
 	ErrDuplicateID = errors.New("message id is enqueued already")
 	// ErrRevision means that a message does not have its key's next revision; see
 	// Config.Revisions. Nothing was written and the transaction is still usable. A

@@ -83,8 +83,8 @@ func (o *Outbox) engine() *engine.Engine { return engine.Of(o) }
 // never closes it.
 //
 // db may be the service's own pool, and must lead to the primary. The outbox leaves no locks,
-// variables, settings or temporary tables in its sessions. MySQL, Vitess and Oracle have rare
-// exceptions, which their pages in the manual describe.
+// variables, settings or temporary tables in its sessions. The engines' pages in
+// docs/reference/engines have the rare exceptions.
 func New(db *sql.DB, d dialect.Dialect, cfg Config) (*Outbox, error) {
 	if db == nil || d == nil {
 		return nil, fmt.Errorf("new outbox: %w: db and dialect are required", ErrInvalid)

@@ -24,8 +24,8 @@ import (
 // Config.Revisions, has the wrong revision ([*RevisionError]). After any other error,
 // roll tx back. An id that is already ready or scheduled yields [ErrDuplicateID].
 //
-// The number of messages has no limit. PostgreSQL gets them in one statement, or two if only
-// some are delayed. On MySQL and MariaDB, Enqueue splits a large call.
+// The number of messages has no limit. They usually take one statement, or two if only
+// some are delayed. Some engines split a large call.
 func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uuid.UUID, error) {
 	if len(messages) == 0 {
 		return nil, nil

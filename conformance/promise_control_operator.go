@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/selection"
 )
 
+// The seed fixes the random choices, but a rerun can still differ after a command with a limit.
 var repairsMatchModel = Scenario{
 	Name: "Operator/RepairsMatchAModel",
 	Promise: "while relays run and messages fail, random commands change exactly what they have shown, each message once; " +

@@ -40,8 +40,8 @@ type handlerFunc func(ctx context.Context, tx any, messages []relay.Message) err
 // not commit or roll back, and must return when ctx ends. Handlers of different keys run concurrently.
 // After a failover, what f enqueues may be published again with a new id; see [outbox.Message.FollowUpID].
 //
-// f must close its rows. If it does not, the commit usually closes them. But the attempt fails on MySQL and MariaDB and
-// in a pgx.Tx, and may fail if another handler or message follows in the same transaction.
+// f must close its rows. If it does not, the commit usually closes them. But the attempt fails with some drivers,
+// and may fail if another handler or message follows in the same transaction.
 //
 // A type's handlers run in the order in which they were added, in one transaction. Each decodes its own value. If one
 // fails, all roll back. Handle panics if it would mix batches with single messages, different [Begin] functions,
@@ -54,7 +54,7 @@ func Handle[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Contex
 // messages in own, which is the same transaction, and calls own's Commit or Rollback. The transaction must use
 // db's connections, and must roll back when ctx ends. An error counts as an outage unless [Permanent] marks it.
 //
-// On MySQL, MariaDB and SQLite, own needs a method QueryContext or QueryRowContext. Otherwise the consumer may notice
+// Give own a method QueryContext or QueryRowContext. Otherwise, on some engines, the consumer may notice
 // a failover only after the commit.
 type Begin[Tx any] = func(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (tx Tx, own outbox.Tx, err error)
 

@@ -12,6 +12,9 @@ import (
 // [relay.Relay.Ready], whose advice and costs apply, with [receive.Receiver.Ready] if there is a source.
 // You can call it at any time, and show its error. It fails unless [Consumer.Run] runs, and if the
 // pool does not suit the [Begin] of an engine's package.
+//
+// With a full backlog, a consumer stays ready, so that you can deploy faster handlers. It becomes unready if no message
+// moves for a minute plus its handlers' longest Timeout.
 func (c *Consumer) Ready(ctx context.Context) error {
 	r := c.relay.Load()
 	if r == nil {

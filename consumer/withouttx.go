@@ -20,7 +20,8 @@ import (
 // f runs at least once. The consumer records the message after f has succeeded, and calls f again if that fails, at no
 // cost in attempts. So pass the [Message]'s ID as an idempotency key. What f writes or enqueues in a transaction of its own
 // may repeat too; see [outbox.Message.FollowUpID], and treat [outbox.ErrDuplicateID] as success. The record must
-// succeed within a lease. On SQLite or a pool of one connection, it waits for a running transaction, so keep other handlers short.
+// succeed within a lease. With a single writer or a pool of one connection, it waits for a running transaction,
+// so keep other handlers short.
 //
 // A key's messages run in order, provided that f returns when ctx ends. That also happens if the instance loses its
 // lease, since another may then go on with the key. If one of a type's handlers fails, all run again.

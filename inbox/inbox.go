@@ -140,7 +140,7 @@ func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
 // After any error it is safe to pass the message again.
 //
 // Give ctx a deadline. Some engines pass it on to the server, which then frees the
-// transaction's locks even if this machine vanishes. Without one, PostgreSQL relies on TCP
+// transaction's locks even if this machine vanishes. Without one, they rely on TCP
 // keepalive, which takes about a minute and does not work through a proxy or pooler.
 //
 // An empty, overlong or malformed consumer or id yields an [*outbox.InvalidError]. So does

@@ -30,7 +30,8 @@
 // that no message will appear below a floor. So reads get slower until that snapshot ends.
 //
 // A pool of one connection cannot renew a lease while a consumer's handler runs. There, a handler's
-// Timeout above two thirds of the lease costs a further transaction.
+// Timeout above two thirds of the lease costs a further transaction. An attempt fails if its handler
+// leaves rows open.
 //
 // # Locks
 //

@@ -24,7 +24,7 @@ import (
 // Raw, WrappedConn or Unwrap that returns the driver.Conn inside. The transaction bypasses the wrapper.
 //
 // Only Commit or Rollback of own returns the connection to the pool. If the transaction is still open a second after
-// ctx has ended, Begin closes the connection, which rolls it back.
+// ctx has ended, Begin closes the connection, which rolls it back. An attempt fails if its handler leaves rows open.
 func Begin(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (tx pgx.Tx, own dialect.Tx, err error) {
 	options, err := txOptions(opts)
 	if err != nil {

@@ -22,7 +22,9 @@ import (
 // connect.
 //
 // The option password_file names a file with the password. Open reads it, and so does each
-// new connection, so the password may change while the pool is open.
+// new connection, so the password may change while the pool is open. The file overrides PGPASSWORD
+// and .pgpass. White space around the password and a byte order mark are ignored. If the file is
+// missing or empty, a connection waits up to a second for it.
 //
 // The pool opens at most 20 connections and closes those idle for five minutes;
 // [sql.DB.SetMaxOpenConns] raises the bound. Unless the DSN says otherwise, the
@@ -34,6 +36,9 @@ import (
 // five seconds the pool tries to open more, and from then on may keep all its connections idle.
 //
 // The pool replaces a connection that has refused a write as read-only, so that it follows a switchover.
+// While the database stays read-only, it limits how often, with pauses of up to ten seconds. Writes do
+// not wait for that: they fail at once. A call that waits for a full pool may meanwhile fail with
+// [driver.ErrBadConn].
 func Open(dsn string) (*sql.DB, error) { return OpenWithPassword(dsn, nil) }
 
 // OpenWithPassword is like [Open], but calls password for each new connection, perhaps

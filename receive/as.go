@@ -13,6 +13,9 @@ import (
 // Use As instead of a type assertion to find an optional interface. A [Starter] or an [Unordered] from As returns
 // sources that still have their wrappers. That works if the wrappers come from [Wrap], or if the
 // wrapped source is one of this module. Otherwise As reports false, unless the wrapper has the method itself.
+//
+// Without Unwrap, a consumer refuses a Start, and refuses a queue without order even with revisions. A wrapper should
+// embed the interface [Source], because a concrete source's StartingAt returns a source without the wrapper.
 func As[T any](s Source) (T, bool) {
 	if t, ok := s.(T); ok {
 		return t, true

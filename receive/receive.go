@@ -8,6 +8,9 @@
 // Messages come from a source ([Receiver.Run]) or straight from a producer's relay, because
 // a Receiver is also a [relay.Publisher].
 //
+// An outbox holds either outgoing or incoming messages, because a relay cannot tell them apart. If a producer writes to
+// a consumer's outbox, a new consumer refuses to start, and an existing one reports a loss.
+//
 // # Order
 //
 // The receiver records each id in the inbox table, and inserts the message in the same transaction
@@ -30,7 +33,7 @@
 //
 // # Headers
 //
-// The receiver adds these headers:
+// A message keeps the event's extensions and, unless the event is from an outbox, the broker's headers. The receiver adds these:
 //
 //   - origin, origintime: the event's source and time.
 //   - originid, originsubject, originpartitionkey, originsequence: those attributes of another producer's event, as
@@ -53,6 +56,10 @@
 // The sources of Kafka, NATS and Redis keep their position in the transaction that stores their messages. If the database
 // loses commits, they read those messages again. With any other source, and with direct delivery, a running receiver
 // reports a loss that names the time span. See docs/consume/failover.md.
+//
+// A receiver has no position if its tables or grants are out of date, and then logs a warning with the remedy. It also
+// has none while an instance of 0.4.0 or earlier runs. After a failover, it continues where its group is, and reports a
+// loss as for a queue.
 //
 // An instance knows only its own commits, since its start and for six days, and checks them every five seconds. So deleting
 // a younger message from both the inbox and the outbox causes a false loss. The replay that a loss suggests begins

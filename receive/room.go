@@ -9,6 +9,14 @@ import (
 )
 
 // This file keeps the backlog within its limit.
+//
+// Messages that do not count can still fill the backlog for a while. An unavailable handler's do until the relay has set
+// them aside, which begins after five failed calls in a row. A message that becomes its key's first during an outage
+// counts until the circuit breaker lets it through. After an outage or a pause, a key's held messages count again once
+// its first message is handled. On an engine from another module, held messages never count.
+//
+// While about MaxBacklog messages or more are parked, each count reads them all. So a very low limit, which makes counts
+// frequent, slows the receiver during a long outage.
 
 // countTimeout is how long messages wait for a count, unless the backlog was full.
 const countTimeout = 5 * time.Second

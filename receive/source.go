@@ -43,6 +43,7 @@ type Unordered interface {
 }
 
 // Sink stores what a [Source] takes. It is safe for concurrent use.
+// A wrapper of a Sink needs a method Unwrap() Sink, or the source cannot report losses.
 type Sink interface {
 	// Consumer returns the name that all instances of the consumer share. It is the default name
 	// of a group or subscription.

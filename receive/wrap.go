@@ -16,6 +16,8 @@ import (
 // the middleware instead gets each delivery alone. One that it refuses in that way is stored as dead, and holds its key.
 //
 // It should not drop deliveries or change their ids, since a source may take that for a loss.
+//
+// On Kafka, NATS and Redis, middleware costs a second transaction for each batch.
 type Middleware func(ctx context.Context, deliveries []Delivery, next func(context.Context, []Delivery) error) error
 
 // store passes deliveries through m to next.

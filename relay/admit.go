@@ -83,7 +83,8 @@ func (r *Relay) admit(ctx context.Context, found control.Handlers) error {
 			return err
 		}
 	case found.Wrapper == r.publisherType(), handling.MayBeWrapped(found.Consumer):
-		// Only a message can show whether the publisher calls the consumer.
+		// Only a message can show whether the publisher calls the consumer. So a wrapper without Unwrap lets in
+		// every relay of this process, and any relay whose publisher has the wrapper's type.
 	default:
 		return refusedError{found.Consumer, r.cfg.TakeOver}
 	}

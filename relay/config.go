@@ -115,7 +115,8 @@ type Config struct {
 	// TakeOver names a consumer whose handlers this relay replaces. Without it, a relay that calls no handlers
 	// is refused on an outbox that handlers have served. The relay calls [outbox.Operator.TakeOver] at its start,
 	// which needs the operator's grants. Unless Heartbeat is off, it first waits until the consumer's instances
-	// are no longer listed, and is refused if one sends a heartbeat. Default: none.
+	// are no longer listed, and is refused if one sends a heartbeat. That takes up to 30s after an instance was
+	// killed, and misses a consumer whose heartbeats are off. Default: none.
 	TakeOver string
 	// Tenant says what names a message's tenant: "topic", or a header, as in "header:tenant". The relay then shelves
 	// the backlog of a noisy tenant, so that other tenants pass it. Each key stays in order. The header's name is
@@ -129,6 +130,9 @@ type Config struct {
 	// After an outage or timeouts, it rests for up to BreakerMax instead. A key's later messages are held, and follow
 	// their first before any shelf. So an import with very long keys delays other imports, and one with few keys
 	// counts as late, because none of it stays shelved.
+	//
+	// Tenants share the circuit breaker of their topic or type. No filter or control selects a header. During a pause or a
+	// rate limit, quiet tenants' messages are shelved too.
 	Tenant string
 	// Observer receives the relay's events. Default: none.
 	Observer Observer

@@ -103,7 +103,8 @@ type Class struct {
 //
 // A wrapper without Unwrap hides the names. If Config.Destination or an outer router names that wrapper,
 // the relay confirms a control on a hidden name without obeying it. It notices a hidden router once a message
-// reaches it, but never notices other hidden Destinations, such as those of webhook.Hosts.
+// reaches it, but never notices other hidden Destinations, such as those of webhook.Hosts. Adding Unwrap
+// can rename destinations, so check the controls that are in force.
 type Destinations interface {
 	Destination(topic string) string
 }

@@ -28,6 +28,9 @@
 // With mattn's or glebarez's driver, do not use cache=shared: your statements would fail with
 // "database table is locked" beside a relay.
 //
+// A driver silently ignores options that it does not know. With mattn's, _txlock=immediate makes
+// your own read-only transactions take the write lock too.
+//
 // With mattn's, a trigger that refuses to delete a message makes the whole lane wait. To hold
 // only that key, begin the trigger's text with "CHECK constraint failed".
 //

@@ -53,7 +53,8 @@ const poolSize = 20
 // DSN.
 //
 // The pool replaces a connection to a read-only database after about 10 seconds, so that it follows a switchover.
-// With ApplicationIntent=ReadOnly it keeps the connection.
+// With ApplicationIntent=ReadOnly it keeps the connection. A call that waits for a full pool may meanwhile
+// fail with driver.ErrBadConn.
 //
 // An error never shows the DSN, which may hold a password.
 func Open(dsn string) (*sql.DB, error) {

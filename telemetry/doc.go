@@ -70,7 +70,8 @@
 // keys, ids or error texts, and hold only the topics in Config.Topics and those of pauses and paces.
 //
 // outbox.undelivered.age leaves out the retries that wait only for a pause, a pace or their tenant's turn, as
-// `outbox health` does.
+// `outbox health` does. It also leaves out the retries of a topic with a noisy tenant's backlog, until
+// one that has failed is a minute old.
 //
 // Payloads and headers appear in neither traces nor metrics. Traces show a key's hash
 // unless Config.Keys is set.

@@ -27,7 +27,8 @@
 //
 // [NewShop] returns a page that lists many outboxes, worst first, and finds an id or a key in
 // all of them. Each name leads to that outbox's own page. With over 50 outboxes, a search shows a
-// key's latest 20 messages in each.
+// key's latest 20 messages in each. The page reads the databases only while somebody looks. So its
+// charts cover only that time, and an open tab keeps sleeping databases awake.
 //
 // # Access
 //

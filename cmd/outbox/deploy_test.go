@@ -304,7 +304,7 @@ func TestRelease(t *testing.T) {
 		t.Error("the tag latest must move when a release is published, and not before")
 	}
 	version := regexp.MustCompile(`version: "~> v(2\.\d+)"`).FindStringSubmatch(workflow)
-	if version == nil || !strings.Contains(config, version[1]) || !strings.Contains(deployed(t, "..", "docs", "start", "install.md"), version[1]) {
+	if version == nil || !strings.Contains(config, version[1]) || !strings.Contains(deployed(t, "..", "CONTRIBUTING.md"), version[1]) {
 		t.Errorf("the workflow's GoReleaser %q is not the one that the configuration and the docs state", version)
 	}
 }

@@ -10,6 +10,9 @@ metadata:
 spec:
   scaleTargetRef:
     name: billing
+  # At zero instances, outbox health exits with 3, and outbox status shows the consumer as stalled.
+  # OutboxRelayAbsent fires if Prometheus scrapes no other relay; remove the alert in that case.
+  # KEDA starts nothing while any trigger fails, so alert on keda_scaled_object_errors_total.
   minReplicaCount: 0
   # The number of lanes. Further instances would handle nothing.
   maxReplicaCount: 8
@@ -38,7 +41,7 @@ spec:
       authenticationRef:
         name: billing-scaler
     # Only a running instance purges old rows, and notices a loss or a restore.
-    # It purges the inbox only after its first hour.
+    # It purges the inbox only after its first hour. If you shorten this run, schedule outbox purge --inbox.
     - name: daily
       type: cron
       metadata:

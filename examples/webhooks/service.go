@@ -84,6 +84,10 @@ func (s *service) disable(ctx context.Context, topic string) error {
 }
 
 // disableDeparted disables the noted endpoints and discards their messages. Call it every second or so.
+//
+// A crash can lose a note. The alert OutboxDeadMessages then shows what is left to discard. With Config.GonePause, a 410
+// makes no dead letter, so only the TTL disables that endpoint. A URL whose 502 to 504 keep delaying its host can expire
+// its neighbors' messages, and so disable them too.
 func (s *service) disableDeparted(ctx context.Context) {
 	for topic := range s.departed.Range {
 		s.departed.Delete(topic)

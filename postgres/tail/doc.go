@@ -26,6 +26,9 @@
 // lock_timeout. Before PostgreSQL 14, if the process is killed meanwhile, the slot stays
 // until those transactions end. A bulk load into any table delays wake-ups.
 //
+// A commit reaches the log before queries can see it, so the relay looks again after 5 ms.
+// If a synchronous standby takes longer to confirm, set the relay's PollMin to that time.
+//
 // A Tail needs:
 //   - wal_level = logical, or replica from PostgreSQL 19 on;
 //   - a user with the REPLICATION attribute;

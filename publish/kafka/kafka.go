@@ -162,7 +162,7 @@ type Config struct {
 	PlainHeaders []string
 	// Base64Keys names the topics whose records have binary keys, by the message's topic or by Kafka's; "*" names all.
 	// There a message's key must be in standard base64, or it fails permanently. That means with padding, and without
-	// the line breaks that PostgreSQL's encode and MySQL's TO_BASE64 add. The decoded bytes are the record's
+	// the line breaks that some databases' base64 functions add. The decoded bytes are the record's
 	// key, and choose its partition. A schema registry puts the schema's id into those bytes, so a new key
 	// schema makes new keys. Default: none.
 	Base64Keys []string

@@ -13,6 +13,11 @@ import (
 
 // This file tells another program's work from a failover or a restore. All three leave the durable ahead of the position.
 // A durable does not show who has read it. So a source that stops says that in its position, if the durable is the user's own.
+//
+// So the source misses a worker that runs beside it, follows a killed instance, or uses a durable that a source has
+// created. It then assumes a restore, and reads the messages again. On the user's own durable, a restore can in turn
+// look like another program, if the backup was taken while the source was stopped, or within five seconds after an
+// instance stopped.
 
 // stoppedNote ends the note of a position that no source has used since one stopped. Any move removes it.
 const stoppedNote = " stopped"

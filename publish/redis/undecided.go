@@ -9,6 +9,10 @@ import (
 )
 
 // This file tells another program's work from a failover or a restore. All three leave the group ahead of the position.
+//
+// The source can miss a move while instances run, or before a restart of Redis. It misses all without the permissions
+// +xinfo|consumers and +xinfo|stream, and sees XGROUP SETID and a new group only from Redis 7 on. It then assumes a
+// restore, and reads the entries again.
 
 // skew is how far the clocks of Redis and the receiver may differ.
 const skew = time.Minute

@@ -29,7 +29,7 @@ type Endpoint struct {
 // the topic waits, and loses no attempts. Errors are logged and stored, so they must hold no URL or secret.
 //
 // A topic may move to another host, but lookup must not alternate between hosts. The relay looks nothing up while a topic
-// waits, so a Retry-After counts for an hour at most.
+// waits, so a Retry-After counts for an hour at most. A changed URL still waits until the old one's pause or Retry-After ends.
 func NewLookup(lookup func(ctx context.Context, topic string) (Endpoint, error), cfg Config) (Hosts, error) {
 	if lookup == nil {
 		return Hosts{}, errors.New("webhook publisher: the lookup is nil")

@@ -73,7 +73,7 @@ func TestBackup(t *testing.T) {
 		in, err := original.Inspect(t.Context())
 		original.ok(err)
 		if strings.HasPrefix(in.Server, "MySQL 8.0.19") {
-			t.Log("done is not partitioned, because this server cannot restore its own dump of such a table: see docs/operate/backups.md")
+			t.Log("done is not partitioned, because this server cannot restore its own dump of such a table: see docs/reference/engines/mysql.md")
 		} else if _, err := original.PartitionDone(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
 			original.ok(err)
 		}

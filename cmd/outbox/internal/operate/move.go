@@ -45,7 +45,12 @@ source again. A resumed move keeps its --name and --done. If the source is gone,
 
 The source refuses producers, unless you give --forward. Then the command carries their
 messages over until that time is up. A message enqueued directly on the target can
-overtake one that is not yet forwarded. See docs/switch/porting.md.`,
+overtake one that is not yet forwarded. See docs/switch/porting.md.
+
+While it forwards, Check already fails on the source, so outbox enqueue and a
+restarted service must use the target. Cancel delayed messages there too. If the
+command stops, messages wait on the source until you resume, and the target's health
+does not show them.`,
 	Examples: `
   outbox move --from sqlite:orders.db --to sqlite:new.db --dry-run
   OUTBOX_TO_DSN=postgres://user@host/shop outbox move --done 72h --forward 30m`,

@@ -39,6 +39,10 @@ With --grants it instead prints the least privileges for four roles: producer, r
 operator and consumer. --role gives them all to one existing user; on MySQL, write
 USER@HOST. Add --plain unless you call the routines or use Citus.
 
+Write a role's name without SQL quotes. On PostgreSQL, case matters. On MySQL, the
+host follows the last @, and is % by default. On SQL Server, name the database user,
+not the server login. On Oracle, a name that needs no quotes becomes upper case.
+
 --partition-done day adds a final step that partitions the table of done messages.`,
 	Examples: `
   outbox schema --engine postgres --lanes 32 > outbox.sql
