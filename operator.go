@@ -162,6 +162,10 @@ const shortKey = 5
 func inWord(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
 
 // record calls do and records the action in the audit log.
+//
+// It writes one entry before the action and one with its result, so a trace remains even if the process dies. One
+// transaction for action and entry would lock every lane. Updating the first entry would need a privilege that could
+// rewrite history.
 func (p *Operator) record(ctx context.Context, action, selection string, do func() (int, error)) (int, error) {
 	id, err := uuid.NewV7()
 	if err != nil {

@@ -22,6 +22,8 @@ const (
 )
 
 // A brokerWatch decides from a source's counts when the broker is empty, and when to give up on that.
+//
+// Only a count shows an empty broker. Silence may be a group that is still joining, or a broker that is away.
 type brokerWatch struct {
 	state func() outbox.ReceiverState
 	doubt error // why the last look did not find the broker empty; only the goroutine that looks uses it

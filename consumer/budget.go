@@ -18,6 +18,9 @@ import (
 
 // A budget admits the handlers of all consumers that share a pool. It leaves connections for the relays, the receivers,
 // the service, and the handlers' queries outside their transactions.
+//
+// Reserving two connections for each handler would halve the concurrency of those that need one. A burst of slow
+// queries outside the transactions can still fill the pool for a moment.
 type budget struct {
 	outbox *outbox.Outbox // any that uses the pool
 	pacer  pacer

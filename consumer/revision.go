@@ -37,6 +37,9 @@ func (c *Consumer) byRevision(m *relay.Message) bool {
 //
 // A message that comes early fails and blocks its key, so its predecessors are held behind it. Each retry
 // therefore looks for them there and handles them first. Their own turn then finds duplicates.
+//
+// So a predecessor is noticed only at the next retry. A parked state for early messages would change
+// every engine.
 func (c *Consumer) attemptInOrder(ctx context.Context, m relay.Message) error {
 	err := c.attemptRevision(ctx, m)
 	gap, early := errors.AsType[*inbox.GapError](err)

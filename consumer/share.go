@@ -7,6 +7,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
+// A shared transaction is a batch that calls an ordinary handler once for each message. It has no savepoints: one for
+// each message would add a round trip, and not help at a deadlock. Sharing is not the default, because it would
+// change the locks and outside calls of released programs.
+
 // AllowShareTx lets Settings.ShareTx apply to the handlers of c that use begin. A shared transaction calls begin
 // once, with its first message's context. So allow it only if begin does the same for all messages, and
 // sets no tenant, user or role from one. [Handle] and an engine's own Begin need no such call.

@@ -52,6 +52,8 @@ func HandleWithoutTx[T any](c *Consumer, event outbox.Event[T], f func(ctx conte
 }
 
 // applyWithoutTx calls h unless the message was handled before, and then records the message.
+//
+// A failed record repeats the call. Otherwise a crash could repeat a message after its recorded successor.
 func (c *Consumer) applyWithoutTx(ctx context.Context, h *handler, messages []relay.Message) ([]Outcome, error) {
 	if len(messages) > 1 {
 		return nil, &handling.SplitError{Cause: "a handler without a transaction takes one message at a time"}

@@ -1,7 +1,7 @@
 package dialect
 
 // DefaultLanes is the number of lanes unless the user or engine sets one. It is enough for the workers of two
-// relays. More lanes would spread a batch over more database pages (docs/internals/decisions.md, 20).
+// relays. More lanes would spread a batch over more database pages, and drain more slowly.
 const DefaultLanes = 8
 
 // Tables names the tables of one outbox.

@@ -12,7 +12,8 @@ import (
 )
 
 // This file ends abandoned sessions. When a context ends or a read times out, the driver only closes its socket. The
-// server goes on with the statement and keeps its locks, while the pool opens another session.
+// server goes on with the statement and keeps its locks, while the pool opens another session. The server's timeouts
+// do not end a long write.
 //
 // Only pools from Open do this. It takes a lock in each session, and some proxies never share such a session again.
 

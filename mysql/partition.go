@@ -47,6 +47,8 @@ func (s *store) PartitionDone(ctx context.Context, db dialect.DB) (did bool, err
 	return did, err
 }
 
+// partitionDone does not convert the table in place: EXCHANGE PARTITION misplaces concurrent rows, and PARTITION BY
+// blocks settles.
 func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err error) {
 	done := s.name("{done}")
 	before, bare := s.doneSibling("before")

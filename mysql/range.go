@@ -52,6 +52,9 @@ func (s *store) moveRange(ctx context.Context, tx *sql.Tx, lane int, rows []dial
 }
 
 // lockRange locks the rows, and checks that their range holds nothing else.
+//
+// NOWAIT fails at an open producer's row, and comparing the rows reveals a late commit. With an IN list, MySQL may
+// scan the lane and wait for producers. At REPEATABLE READ, producers would wait for the relay.
 func (s *store) lockRange(ctx context.Context, tx *sql.Tx, lane int, rows []dialect.Ref) error {
 	var found dialect.Ref
 	into := []any{&found.Place, sqlstore.ID(&found.ID)}

@@ -10,6 +10,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
+// A transaction costs three extra round trips, but a read of messages needs one. Without it, the read could be stale,
+// or inherit the application's isolation level and see uncommitted messages. A locking read would wait for every open
+// producer.
+
 // Ready reads a batch from one snapshot, usually with one statement. If few rows are ready
 // overall, it picks the lane's rows from the index on seq. Otherwise it reads a range of the
 // primary key, which scans other lanes' deleted rows only if the batch is short.

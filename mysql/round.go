@@ -63,6 +63,9 @@ func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (
 
 // inline writes numbers into a statement's placeholders. Without interpolateParams, arguments would
 // cost a round trip. They stay arguments if the name of a table has a question mark.
+//
+// Keeping the statement prepared would save a third of a small read, but prepared statements count
+// against a server-wide limit.
 func inline(statement string, numbers ...int64) (_ string, args []any) {
 	named := strings.Count(statement, "?") > len(numbers)
 	for _, n := range numbers {

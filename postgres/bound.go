@@ -14,6 +14,10 @@ import (
 
 // If a client's machine vanishes, the server keeps its transaction and locks until TCP gives up, which takes hours. So
 // each statement that can come first in a consumer's transaction also sets a bound for it. That adds no round trip.
+//
+// The bound is the deadline of the transaction's context. A living client rolls back by then, so the server cuts off
+// no slow handler, as a fixed bound would. The timeouts do not end a session that is stuck in the middle of a large
+// statement or result; that lasts until TCP gives up.
 
 var _ optional.Bounder = (*store)(nil)
 

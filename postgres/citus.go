@@ -20,6 +20,9 @@ import (
 //   - If such an INSERT reads a table and has a subquery, it must read through a materialized WITH. Otherwise Citus 13.2
 //     finds no rows, and reports no error.
 //   - The second phase can be late; see citus_commits.go.
+//
+// A statement in a caller's transaction has one form with and without Citus. On plain PostgreSQL without fsync, those
+// of an enqueue and of an inbox record take about 5% more server CPU than the simplest forms.
 
 // forCitus adapts a statement to Citus.
 var forCitus = strings.NewReplacer(append(

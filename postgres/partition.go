@@ -12,6 +12,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
+// Partitions are a choice, not a step of the schema, because only the purge must know about them. A default partition
+// keeps archiving from failing when a day has no partition.
+
 var _ dialect.Partitioner = (*store)(nil)
 
 // daysAhead is how many days beyond today have a partition.

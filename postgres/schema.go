@@ -50,6 +50,9 @@ func (s *store) compression() string {
 // laneFits returns the check that a row's lane matches its key hash, if it has one. A power
 // of two gets a shorter form, because the server parses checks on every insert and the
 // general form makes a one-row insert 25% slower.
+//
+// Without the check, a wrong lane would show only after the commit. A domain gains little,
+// and direct inserts would bypass a checked view.
 func laneFits(lanes int) string {
 	if lanes&(lanes-1) == 0 {
 		return fmt.Sprintf("lane = coalesce(key_hash & %d, lane & %d)", lanes-1, lanes-1)

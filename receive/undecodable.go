@@ -96,6 +96,9 @@ func (r *Receiver) noteUndecodable(ctx context.Context, m *outbox.Message) {
 
 // redecode decodes the undecodable messages again that an operator has requeued, in the order in which they came. It
 // stores the results, and then discards the old messages.
+//
+// Only a receiver has the settings for that, and only it can give a message its id and key. So a relay leaves such
+// messages among the retries.
 func (r *Receiver) redecode(ctx context.Context) error {
 	ids, err := r.allRequeued(ctx)
 	if err != nil {

@@ -26,6 +26,9 @@ const (
 
 // A witness notices that the database has lost commits whose messages no position brings back. It remembers one message of each
 // commit, and looks for it in the inbox. A database loses only its newest commits, so those vouch for all earlier ones.
+//
+// A counter in each transaction would make concurrent requests wait for one row. The witness lives in memory, so a
+// receiver that ends together with its database reports nothing.
 type witness struct {
 	mu    sync.Mutex
 	fresh []commit    // not checked yet

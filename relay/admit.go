@@ -105,6 +105,8 @@ func (r *Relay) handlers() control.Handlers {
 }
 
 // publisherType names the type that may hide a consumer. A wrapper with Unwrap hides none, and other relays may use it too.
+//
+// A hidden consumer is reported, not refused, because refusing its messages would stop released programs.
 func (r *Relay) publisherType() string {
 	p := r.publisher
 	for {

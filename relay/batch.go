@@ -10,6 +10,10 @@ import (
 )
 
 // This file forms and splits the batches of a consumer's handlers. A shared transaction is a batch too.
+//
+// Each half of a failed batch is a call of its own, with a whole timeout. Splitting inside one call would spend the
+// timeout on the first halves. Each lane fills its own batch, because gathering messages from several lanes would tie
+// their leases together.
 
 // batcher forms and splits batches.
 type batcher struct {

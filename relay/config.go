@@ -209,6 +209,10 @@ func (c Config) withDefaults() (Config, error) {
 
 // keepIdle returns how long the relay keeps an emptied lane: long enough for the next poll,
 // and short enough to need no renewal.
+//
+// The lane's next message then costs no claim and no release. Polls report each lane's
+// epoch, which reveals a lost claim. An unnoticed failover or takeover can repeat one
+// batch.
 func (c *Config) keepIdle() time.Duration { return min(c.PollMax, c.Lease/3) }
 
 // yieldTime returns how long a busy relay leaves a free lane to others: long enough for an idle relay's next poll.

@@ -49,6 +49,10 @@ func (handlerTimeoutError) Unwrap() error { return errPublishTimeout }
 const shareAtMost = time.Second
 
 // handle is [Relay.publish] for a handler. It gives up waiting for its turn when leased or d.stop ends.
+//
+// A handler that has begun its transaction outlives the lease. That transaction may be what keeps the relay from
+// renewing the lease, as on an engine with one writer. The handler needs no lease, because the next owner waits for
+// its inbox record. A lease as long as the timeout would delay every takeover.
 func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handling.Rules, call handling.Call, messages []Message) []error {
 	r := d.relay
 	if rules.Enter != nil {

@@ -11,6 +11,8 @@ import (
 
 // checkHashes reports each message of a call whose stored hash is not that of its key. It returns a note about the
 // last one, or nil. Nothing else depends on the result: the relay orders and holds messages by their stored hash.
+//
+// A producer's own hash keeps order if it is consistent, so refusing it would break working programs.
 func (r *Relay) checkHashes(items []*window.Item, messages []Message) (note *control.WrongHash) {
 	for i, it := range items {
 		if row := &it.Row; row.Key.Valid && row.KeyHash.V != dialect.KeyHash(row.Key.V) {

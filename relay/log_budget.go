@@ -8,6 +8,8 @@ import (
 )
 
 // A logBudget decides which failures get a line of their own. It has separate shares, so that no flood takes that of dead letters.
+//
+// An operator needs the id of each dead letter, but a line for every failure would flood the log.
 type logBudget struct {
 	dead, attempts logShare
 	faults         logShare // outages and panics

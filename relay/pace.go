@@ -12,6 +12,9 @@ import (
 )
 
 // This file gets the tokens of a pace. All relays book them from one schedule in the database.
+//
+// A fixed share for each relay or lane would be wasted if the traffic is uneven. Giving each message its time in
+// advance would mean rewriting them all when the rate changes.
 
 // pacer counts and books the tokens of a relay's paces.
 type pacer struct {

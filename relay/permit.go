@@ -74,6 +74,8 @@ func (p *permit) current(deadline time.Time) bool {
 }
 
 // Locate serves [passthrough.Locate].
+//
+// A publisher looks up a destination inside its call, so that the lookup cannot block the driver.
 func (p *permit) Locate() bool {
 	destinations, ok := As[Destinations](p.relay.publisher)
 	if !ok {

@@ -12,6 +12,9 @@ import (
 // pins are the rows of one lane that a user's constraint keeps in place, such as a
 // foreign key to the ready table. The constraint also forbids parking them, so the relay
 // remembers them, reads past them, and settles them again later.
+//
+// One such row fails a whole settlement, and retrying that would stop the lane. So the
+// relay halves the settlement until it finds the refused rows, and settles the rest.
 type pins struct {
 	rows map[dialect.Ref]pin
 	// keys maps each key that is held up by a pinned row to the time of the next try.

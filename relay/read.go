@@ -18,6 +18,10 @@ import (
 //   - its lane has no backlog, and the last round is under way or too recent (read);
 //   - it is a retry, and reads skip its class because the breaker is open or it crowds the lane; or
 //   - an older message of its key is in the window, since a read skips those keys.
+//
+// Only an unreachable broker leaves its backlog ready. Other outages park theirs, so that healthy messages can pass.
+// Only the publisher can know that there are none, since a run of failures proves nothing about the next message.
+// Reading past a backlog that stays ready would miss late commits.
 
 // read starts a read in each lane that should read and has room. Lanes with little traffic share one read: a round.
 func (d *driver) read() {

@@ -16,6 +16,13 @@ import (
 type progressHolder = readiness.Holder //nolint:unused // readiness.Of uses it
 
 // health is what [Relay.Ready] judges, besides the progress.
+//
+// Ready waits for the publisher's first login, so that a rollout does not replace working instances with ones that
+// cannot log in. A relay cannot always tell a wrong address from an outage, so a broker that is down holds up a
+// rollout too.
+//
+// A large site's catalog can take minutes to answer. So Ready reports what the last check in the background found,
+// and runs the check itself only while a problem stands.
 type health struct {
 	running, polled atomic.Bool
 	login           readiness.Login

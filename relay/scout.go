@@ -12,6 +12,9 @@ import (
 
 // This file finds out whether another type waits behind a handler's backlog. Only then is that backlog
 // set aside, since parking writes each message once more. What a scout reads is never handled, so it cannot break order.
+//
+// A bound on a message's wait would park every mixed backlog. Reading past a backlog that stays ready would scan all of
+// it for each message that passes, and hide that message from the search for a crash.
 
 const (
 	// scoutAfter is how long a backlog may delay other types before the relay looks for them.

@@ -10,6 +10,9 @@ const (
 )
 
 // spacing makes the commits of heavy traffic share a query, instead of causing one each. It is a token bucket.
+//
+// The pause follows the query's duration. A fixed one either saves too little on some engines, or multiplies the
+// latency on others.
 type spacing struct {
 	paid time.Time // when the bucket is full again
 	next time.Time // the earliest time for the next query

@@ -10,6 +10,10 @@ import (
 
 // This file lets quiet tenants pass noisy ones. A tenant is no class: it has no limits, breaker or batches of
 // its own. Its backlog moves to a shelf, out of the way of new messages. backlog.go brings it back.
+//
+// Parking the backlog as retries would starve quiet tenants' retries. Shelves do not replace setting a type
+// aside (aside.go), which needs no setting, weighs time, and keeps its backlog under the receiver's
+// MaxBacklog.
 
 // errNoisy is the reason of a message on a backlog's shelf.
 var errNoisy = errors.New(frozen.TenantText)

@@ -9,6 +9,10 @@ import (
 
 // This file decides whether a relay may rely on wake-ups. It may while they announce every message. It then looks
 // for other messages at most four times a second. After an unannounced message, it looks as often as a relay without wake-ups.
+//
+// It counts messages, because a read for an announced one would otherwise hide an unannounced one. A consumer's
+// receiver wakes its relay too, and passes no stored message on in memory. That second path would have to know about
+// other receivers, held keys and pauses, as the read does.
 
 // distrustFor is how long an unannounced message counts. It covers a job that commits every few minutes.
 const distrustFor = 10 * time.Minute

@@ -14,6 +14,9 @@ import (
 // gate shares a pool's connections among outboxes, in order of arrival. An outbox gets a second
 // connection only while more than half are free, so a busy or blocked outbox leaves room for the
 // others. An outbox that waits for its broker holds no connection.
+//
+// Outboxes share connections and not workers, because a worker that waits for a slow broker
+// would be lost to all others. Tenants that wait for row locks can still fill the pool.
 type gate struct {
 	mu         sync.Mutex
 	size, used int

@@ -10,6 +10,8 @@ import (
 
 // resultCode returns the extended result code in err, or 0. modernc's driver and its forks have a Code method, and
 // repeat the code in the text. Importing any other driver would link it into every program, so its text must do.
+//
+// Reflection could find the code in mattn's errors, but it would serve only the drivers that we know.
 func resultCode(err error) int {
 	var e interface {
 		error

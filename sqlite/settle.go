@@ -144,6 +144,9 @@ func (s *store) settle(one *settlement) {
 
 // settleTogether runs a group of settlements in one transaction. It keeps the leading call's deadline but ignores its
 // cancellation, which must not fail the other calls.
+//
+// So a canceled settlement may still commit. The group does not wait until it is full, and has no common DELETE for
+// its lanes: each would gain only about a tenth.
 func (s *store) settleTogether(ctx context.Context, db dialect.DB, group []*settlement) error {
 	together := context.WithoutCancel(ctx)
 	if end, ok := ctx.Deadline(); ok {

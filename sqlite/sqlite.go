@@ -78,8 +78,8 @@ type Dialect struct{}
 var _ dialect.Dialect = Dialect{}
 
 // defaultLanes equals a relay's default number of workers. With one writer, more lanes only add cost: rows are stored
-// by seq, so a batch rewrites pages that mostly hold other lanes' rows. Draining 16 lanes is two to three times slower
-// (docs/internals/decisions.md, 10).
+// by seq, so a batch rewrites pages that mostly hold other lanes' rows. Draining 16 lanes is two to three times slower.
+// Storing rows by lane would need WITHOUT ROWID, which has no AUTOINCREMENT and spills large rows.
 const defaultLanes = 4
 
 // New returns the SQLite dialect.

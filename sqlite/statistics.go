@@ -14,6 +14,9 @@ import (
 // Without statistics, SQLite assumes that a table is large, and all plans are right. But an application's ANALYZE or
 // PRAGMA optimize may find a table nearly empty. SQLite then scans it, and no hint can force a search by rowid.
 // So the store deletes such statistics of its own tables.
+//
+// Invented statistics would not last, because PRAGMA optimize replaces them. Each deletion changes the schema's
+// version, so all connections prepare their statements again.
 
 // statisticsSQL lists the tables that ANALYZE has created.
 const statisticsSQL = `SELECT name FROM main.sqlite_schema WHERE name IN ('sqlite_stat1', 'sqlite_stat4')`

@@ -17,6 +17,10 @@ import (
 // sessionSQL runs before each use of a connection from Open. Lock waits time out before a
 // lease ends. An error or a canceled context rolls back the whole transaction at once,
 // which frees its locks even if the client has gone.
+//
+// Under XACT_ABORT, a user's QueryRow can end a transaction; see [Open]. A wrapper that
+// read such rows to their end would hide the driver's connection from [sql.Conn.Raw], and
+// make a QueryRow read a whole table.
 const sessionSQL = `SET LOCK_TIMEOUT 10000; SET XACT_ABORT ON`
 
 // lockTimeout is the limit that sessionSQL sets.

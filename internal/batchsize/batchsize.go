@@ -1,5 +1,8 @@
 // Package batchsize sizes the steps of bulk work, so that they fit the limits that a server puts
 // on a statement or transaction.
+//
+// Steps grow again after some that fit, so work now and then runs into the limit again. Turning
+// the limit off for our sessions would overrule the administrator, and leak through poolers.
 package batchsize
 
 import (

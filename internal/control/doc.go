@@ -1,6 +1,6 @@
 // Package control defines what the table PREFIX_control holds. Operators write rules. Relays book their
 // share of a pace, confirm the rules that they follow, report wrong hashes, and mark an outbox that handlers serve.
-// See docs/internals/decisions.md, 39 and 48 to 51.
+// See docs/internals/decisions.md, 48, 49 and 51.
 //
 // # Files
 //

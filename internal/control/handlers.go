@@ -12,6 +12,8 @@ import (
 
 // handlersName names the entry of [Handlers]. It has the rules' kind, so it changes the stamp, and a running relay
 // reads it before its next claim. Older releases take it for a rule without effect, and keep it.
+//
+// Heartbeats could not replace the entry, because they vanish while the consumer is down.
 const handlersName = "handlers"
 
 // Handlers says that a consumer's handlers serve the outbox. It is zero if none do.

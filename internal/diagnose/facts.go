@@ -7,6 +7,9 @@
 //   - No advice deletes a message or leaves one behind.
 //
 // Each engine still checks its own settings, storage and counters, once [Facts.Usable] allows that.
+//
+// Migrate restores lost rows even while messages wait. If it refused, the operator could only type
+// the same INSERT by hand, or empty the tables.
 package diagnose
 
 import (

@@ -15,6 +15,8 @@ import (
 // An effect may also leave rows open. The commit closes them, but with many drivers any other statement breaks the
 // connection or hangs. So the mark is read back after the commit. Where open rows are harmless, the transaction itself is
 // asked instead, because it cannot mistake a failover for a rollback.
+//
+// A driver's own state would not do, because it misses a rollback that a new BEGIN follows.
 
 var (
 	// ErrEnded is the result of an effect that has called Commit or Rollback.

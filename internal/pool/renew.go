@@ -46,6 +46,9 @@ func Renew(ctx context.Context, b optional.Borrower, db *sql.DB) {
 
 // Retire reports whether db may replace one connection that has refused a write. If so, that counts against the rate
 // limit of [Renew]. The engines' own connections call it, because only they see the errors of a service's statements.
+//
+// A short lifetime for connections would make every healthy service reconnect, and the drivers' own options have no
+// rate limit.
 func Retire(db *sql.DB) bool {
 	l := limiterOf(db)
 	if !l.admit() {

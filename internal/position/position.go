@@ -14,6 +14,9 @@ import (
 )
 
 // A Key names one log and its reader. Pass each text that a user has chosen through [Name].
+//
+// A position belongs to one incarnation of a log. A broker's address would not identify that: addresses change, and
+// two brokers may feed one outbox under the same names.
 type Key struct {
 	Broker    string `json:"broker"`
 	Group     string `json:"group"`

@@ -4,6 +4,9 @@
 // lists all matches into a [Set], and changes nothing until the list is complete. The list is read in short
 // transactions, because a long one would slow the relays.
 //
+// A bound on pos could not replace the list, because it does not stop a row from changing its state. The list is
+// not kept in a table, because that would make a dry run write.
+//
 // # Files
 //
 //   - source.go reads an outbox in pages, and basic.go does so for an engine from another module. Package sqlrepair has the statements.

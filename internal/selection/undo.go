@@ -123,6 +123,9 @@ func (s *Source) inOrder(ctx context.Context, q *Request, all *Set, since int64,
 }
 
 // goneOn returns the keys that have gone on past a wanted entry since a time, each with its newest published seq.
+//
+// It reads all rows that were published since then. An index on done's keys would slow every settle for a rare
+// command.
 func (s *Source) goneOn(ctx context.Context, set *Set, wanted func(entry) bool, since int64) (newest places, doubt string, err error) {
 	first := make(places)
 	enqueued := int64(math.MaxInt64)

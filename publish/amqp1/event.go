@@ -18,6 +18,10 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
+// Artemis can remember the id of a message that it has refused, and a sender cannot tell a lost refusal from a lost
+// acceptance. So Artemis gets a duplicate id only on request. Adding the attempt's number to that id would miss
+// restarts, requeues and uncounted attempts.
+
 const (
 	prefix = "cloudEvents_"
 	// contentType is the attribute that travels in the property content-type.

@@ -21,6 +21,8 @@ import (
 	"github.com/outbox-suite/outbox/publish/internal/missing"
 )
 
+// We reach Service Bus by plain AMQP, because Microsoft's SDK takes a released message for an accepted one.
+
 const (
 	// cbs is the node that takes tokens. Its name stands for claims-based security.
 	cbs = "$cbs"

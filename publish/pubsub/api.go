@@ -17,6 +17,10 @@ import (
 	"github.com/outbox-suite/outbox/publish/internal/seldom"
 )
 
+// This file speaks Pub/Sub's REST API. Google's SDK would raise many of a service's requirements, and it refuses a
+// key after an error until it is told to resume. REST has no streaming pull, and its payloads travel as base64, which
+// lowers their limit by a quarter.
+
 // maxAnswer limits what is read of an answer. A pull returns up to 10 MB, before they are encoded.
 const maxAnswer = 128 << 20
 

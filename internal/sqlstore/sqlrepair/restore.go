@@ -40,6 +40,9 @@ func (t *Tables) Hold(ctx context.Context, lane int, rows []Row) error {
 // Restore parks discarded rows of a lane again, marks them as recovered, and returns their number. A row with a due time
 // becomes scheduled. Any other must have a key and a seq, and returns to that place. Restore skips rows that are
 // purged, erased or recovered.
+//
+// The old seq keeps a key in order across several undos, which a new one would not. The row is parked because its old
+// seq may lie below a floor of the ready table.
 func (t *Tables) Restore(ctx context.Context, lane int, rows []Row) (int, error) {
 	var left []Row
 	err := t.inLane(ctx, lane, func(tx *sql.Tx) (err error) {

@@ -10,6 +10,10 @@ import (
 
 // Shared is the loss of a consumer that shares its position at the broker with another. What names the position, such as
 // `group "billing"`. While that goes on, it is a new loss each hour.
+//
+// Sharing is reported, not refused. A snapshot has its original's identity and positions, so neither consumer can tell
+// which is the right one. A refusal would stop the right consumer after a disaster, or whenever the wrong one had
+// started first.
 func Shared(topic, what string) receive.Loss {
 	return receive.Loss{
 		ID: hourlyID("shared", what), Topic: topic,

@@ -3,6 +3,9 @@
 //
 // Each deadline that passes counts as a delivery, and too many of those move a message to the broker's
 // dead-letter queue. So the loop takes no more than it is about to store, and keeps that until it is stored.
+//
+// Returning a message early also counts as a delivery. So if only one instance has lost its database, the keys of
+// its few messages wait until it has the database again, or is stopped.
 package pull
 
 import (

@@ -54,6 +54,9 @@ func (c *Class) BatchSize(now time.Time) int {
 }
 
 // fallsBack reports whether the handler gets single messages. A batch handler does not if its batches are faster in spite of their failures.
+//
+// Smaller batches would not help, because even batches of two deadlock. One batch at a time would still deadlock with
+// other instances, and slow a handler that mostly waits.
 func (c *Class) fallsBack(now time.Time) bool {
 	b := &c.batching
 	if !now.Before(b.singlyUntil) {

@@ -18,6 +18,7 @@ const (
 	searchEvery = 250 * time.Millisecond
 	// waitEvery replaces searchEvery while an estimated horizon keeps the floors from rising, which may take a minute.
 	// A search then only reveals a counter that has restarted. Reads do not use such floors, so that only delays messages.
+	// Searching less often pays, because such a search can take ten round trips.
 	waitEvery = 5 * time.Second
 	// followEvery is the shortest time between the extra horizon queries during a backlog.
 	followEvery = 10 * time.Millisecond

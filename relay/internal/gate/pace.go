@@ -11,6 +11,9 @@ import (
 //
 // Calls that wait inside a publisher could pile up with their tokens, and then go at once. So each
 // lot also fills a second bucket of the same size, which such a publisher draws on when it sends.
+//
+// If waiting calls kept their tokens instead, one stalled host would stop all topics of its pace. If tokens
+// expired, a host that is slow to connect would get nothing.
 type Pace struct {
 	Shelf int
 	// Wanted reports whether a message waits for a token, and Promised counts the tokens that parked messages are about to take.

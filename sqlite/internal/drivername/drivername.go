@@ -8,8 +8,28 @@
 //
 // Go initializes the first package, by import path, whose imports are initialized. This
 // path sorts between those of the two drivers, and the blank imports hold it back until
-// the other driver can run. The test is in test/sqlite. Decision 67 in docs/internals/decisions.md
-// lists the alternatives, and says when this package can go.
+// the other driver can run. A fork's module path must sort between those two as well, and
+// a new import in a driver can change the order. A program with both drivers then panics
+// at its start, as it would without this package. The test is in test/sqlite.
+//
+// # Alternatives
+//
+// Since 0.1.0, programs may rely on package sqlite to register modernc's driver, and on
+// that driver's types and registered functions. Since 0.2.0, they may also import
+// glebarez's. So each alternative breaks a released program:
+//
+//   - If we import modernc's driver plainly, or unless a build tag is set, an unchanged
+//     program with glebarez's driver panics.
+//   - If we import no driver and open "sqlite", a program without its own driver gets
+//     "unknown driver".
+//   - If we import glebarez's driver instead, a program that imports modernc's panics.
+//   - If we copy modernc's driver and register nothing, "unknown driver" returns. The copy
+//     also lacks the program's functions, and errors.As finds no error of modernc's type.
+//   - If we register that copy when the name is free, a program that imports modernc's
+//     driver panics if that starts later.
+//
+// Remove this package once modernc's driver leaves a taken name alone, which version
+// 1.64.0 does not, or in a major version, where programs can be asked to import their driver.
 package drivername
 
 import (

@@ -8,6 +8,8 @@ import (
 )
 
 // tellOthersIf names the schema's other outboxes if a command has found nothing in o. It ignores errors.
+//
+// A command only names them. They may belong to other services, so it must not guess that they are meant.
 func tellOthersIf(ctx context.Context, p *cli.Process, o *database.Opened, foundNothing bool) {
 	if !foundNothing {
 		return
