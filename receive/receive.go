@@ -29,7 +29,8 @@
 //
 // Anything else is stored as it came, without a key, under the type "outbox.undecodable". The relay
 // makes it dead, with the reason. After a requeue, a running receiver decodes it again with its own settings.
-// It is dead again if it still fails, or if no receiver picks it up within an hour.
+// It is dead again if it still fails, or if no receiver picks it up within an hour. Otherwise the decoded message
+// replaces it, and it is discarded without an audit entry.
 //
 // # Headers
 //
@@ -133,7 +134,8 @@ type Config struct {
 	// UUID is derived from both. Default: the broker's id or position of the message.
 	IDHeader string
 	// NewIDs gives a new id to a plain message that has none, as on a queue or in an unsigned request. If the broker
-	// or the sender repeats such a message, it is handled again. Default: the message is undecodable.
+	// or the sender repeats such a message, it is handled again. It has no effect with IDHeader.
+	// Default: the message is undecodable.
 	NewIDs bool
 	// KeyHeader names the header that holds the key of a plain message or of another producer's event.
 	// Default: the broker's key, then the event's partitionkey, then its subject.

@@ -72,8 +72,8 @@
 // If an entry is undecodable for lack of that setting, name the field and requeue the dead letter. For an entry above
 // about 750 KiB, move the group back instead.
 //
-// For each stream, an instance holds about 4 MiB of entries. If
-// entries suddenly grow, it holds up to 32 more.
+// For each stream, an instance holds up to two batches of about 4 MiB each. If entries
+// suddenly grow, a batch can have up to 32 entries beyond that size.
 //
 // The user needs these permissions, and also +select for a database other than 0, or +cluster|slots and +asking in a cluster:
 //
