@@ -40,7 +40,7 @@ bytes too, except that it converts JSON from UTF-16 and drops its byte order mar
 Do not resume the topic, or requeue or discard its dead letters, while the command runs,
 or it stops with an error. A consumer's undecodable message must be dead. Its payload is
 the body that the broker delivered, which the consumer decodes again after the edit. It
-then follows newer messages.
+is then handled after any newer messages of its key.
 
 The old payloads are lost, so keep the listing. Receivers get the header outboxedited,
 and the audit has the hashes of both payloads. The command and its dry run say how
