@@ -3,6 +3,7 @@ package manual_test
 import (
 	"log"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -18,9 +19,15 @@ func TestMain(m *testing.M) {
 	os.Exit(optin.Main(m))
 }
 
+// document returns a file's text. It opens the absolute path, because the test cache does not know
+// that TestMain has changed the folder, and would miss an edit of the file.
 func document(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile(name)
+	path, err := filepath.Abs(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
