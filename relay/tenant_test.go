@@ -134,9 +134,11 @@ func TestQuietTenantsPassImports(t *testing.T) {
 	}
 }
 
+// The first count comes after a second, and later ones sooner. The outbox has one lane, because
+// a lane that has had its turn waits for the others, and that may take a second too.
 func TestQuietTenantsPassAnImportAsItArrives(t *testing.T) {
 	long.NightlyUnderRace(t, "simulates a long load")
-	withControls(t, 4, func(t *testing.T, c *controlled) {
+	withControls(t, 1, func(t *testing.T, c *controlled) {
 		shop := shopTaking(200 * time.Millisecond)
 		defer run(t, c.o, shop, byTenant)()
 		done := make(chan struct{})
@@ -148,7 +150,7 @@ func TestQuietTenantsPassAnImportAsItArrives(t *testing.T) {
 			}
 		}()
 		time.Sleep(5 * time.Second)
-		c.wantQuiet(shop.broker, "live", 950*time.Millisecond) // the first count took a second
+		c.wantQuiet(shop.broker, "live", 500*time.Millisecond)
 		<-done
 	})
 }
