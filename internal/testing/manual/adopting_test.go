@@ -37,6 +37,7 @@ func snapshot(ctx context.Context, o *outbox.Outbox, order int64) error {
 // TestSnapshots takes snapshots while orders change. A consumer that reads in order
 // ends with the database's state.
 func TestSnapshots(t *testing.T) {
+	inDocs(t)
 	source := document(t, "../internal/testing/manual/adopting_test.go")
 	if code := blocks(document(t, "switch/backfill.md"), "go"); len(code) != 1 || !strings.Contains(source, "\n"+code[0]+"\n") {
 		t.Errorf("the function in backfill.md is not the one that is tested: %q", code)

@@ -9,6 +9,7 @@ import (
 
 // The list of packages names every folder of Go code at the top level.
 func TestArchitectureListsPackages(t *testing.T) {
+	inDocs(t)
 	page, err := os.ReadFile("internals/architecture.md")
 	if err != nil {
 		t.Fatal(err)

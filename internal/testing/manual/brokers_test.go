@@ -10,6 +10,7 @@ import (
 
 // Each broker's page opens with compiled Go and the command for both directions, and has the same sections.
 func TestBrokerPagesOpenWithGoAndCommand(t *testing.T) {
+	inDocs(t)
 	first := []string{"## Publishing", "## Consuming", "## TLS and login", "## Where a topic goes", "## What other consumers see", "## Options"}
 	heading := regexp.MustCompile(`(?m)^## .*`)
 	for _, page := range files(t, "deliver/brokers", ".md") {

@@ -17,6 +17,7 @@ var goFrom = regexp.MustCompile(`<!-- Go from: (.*) -->`)
 
 // If a page names its sources, each paragraph of its Go is quoted from them.
 func TestPagesQuoteTestedCode(t *testing.T) {
+	inDocs(t)
 	for _, page := range append(files(t, ".", ".md"), "../README.md") {
 		from := goFrom.FindStringSubmatch(document(t, page))
 		if from == nil {
@@ -59,6 +60,7 @@ func isProgram(code string) bool { return strings.HasPrefix(code, "package main\
 // The manual's programs compile. Among the slow tests they also pass vet, which first has to
 // analyze every dependency.
 func TestDocumentedProgramsCompile(t *testing.T) {
+	inDocs(t)
 	programs := 0
 	for _, page := range files(t, ".", ".md") {
 		for _, code := range blocks(document(t, page), "go") {

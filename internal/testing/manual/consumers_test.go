@@ -26,6 +26,7 @@ import (
 // Only the port and the time limits differ.
 func TestConsumerTakesABacklog(t *testing.T) {
 	long.Nightly(t, "builds programs")
+	inDocs(t)
 	const orders = 3000
 	check := func(err error) {
 		t.Helper()

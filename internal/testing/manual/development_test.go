@@ -55,6 +55,7 @@ func TestPrefixesKeepTestsApart(t *testing.T) {
 
 // After the reset, nothing old arrives, and a message may reuse an old id and revision.
 func TestResetRecipe(t *testing.T) {
+	inDocs(t)
 	recipe := section(t, document(t, developmentPage), "Resetting a development setup")
 	command := regexp.MustCompile("`redis-cli (\\w+) (\\w+)`").FindStringSubmatch(recipe)
 	if command == nil {
@@ -91,6 +92,7 @@ func TestResetRecipe(t *testing.T) {
 }
 
 func TestRemovalLeavesNothing(t *testing.T) {
+	inDocs(t)
 	scripts := blocks(section(t, document(t, developmentPage), "Removing the outbox"), "sql")
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect) {
 		migrated(t, db, d, outbox.Config{})

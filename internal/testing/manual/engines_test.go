@@ -52,6 +52,7 @@ var capabilities = map[string][]func(dialect.Dialect) bool{
 
 // The first table of engines/README.md agrees with the code, and names each engine that lacks a capability in the reason.
 func TestCapabilities(t *testing.T) {
+	inDocs(t)
 	engines := map[string]dialect.Dialect{
 		"PostgreSQL": postgres.New(), "MySQL": mysql.New(), "SQL Server": sqlserver.New(), "Oracle": oracle.New(), "SQLite": sqlite.New(),
 	}

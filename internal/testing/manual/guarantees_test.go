@@ -9,6 +9,7 @@ import (
 
 // TestScenariosExist checks that scenarios.md names exactly the suite's scenarios.
 func TestScenariosExist(t *testing.T) {
+	inDocs(t)
 	exists := map[string]bool{}
 	for _, s := range conformance.Scenarios() {
 		exists[s.Name] = true

@@ -13,6 +13,7 @@ import (
 // Each file that a package's guide names exists, in the package's folder or from the top of the repository.
 // A name may have a *, and that of a folder ends in a slash.
 func TestGuidesNameFiles(t *testing.T) {
+	inDocs(t)
 	isName := regexp.MustCompile(`^[a-z][\w/*-]*(\.go|\.sql|\.yml|/)$`).MatchString
 	names := 0
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {

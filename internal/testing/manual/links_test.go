@@ -20,6 +20,7 @@ var (
 
 // Each relative link leads to a file, and to one of its headings if it names one.
 func TestDocumentLinks(t *testing.T) {
+	inDocs(t)
 	for _, page := range files(t, "..", ".md") {
 		for _, link := range relativeLink.FindAllStringSubmatch(prose(t, page), -1) {
 			file, anchor := link[1], link[2]
@@ -35,6 +36,7 @@ func TestDocumentLinks(t *testing.T) {
 // Errors, help texts, comments, alerts and manifests name pages and headings that exist. So does
 // testdata/released-links.txt, which alone may name a page that has moved.
 func TestLinksInCode(t *testing.T) {
+	inDocs(t)
 	links := 0
 	for _, file := range files(t, "..", ".go", ".html", ".java", ".js", ".json", ".py", ".sh", ".sql", ".txt", ".yaml", ".yml") {
 		for _, link := range linkInCode.FindAllStringSubmatch(document(t, file), -1) {
@@ -73,6 +75,7 @@ func hasMoved(t *testing.T, file string) bool {
 }
 
 func TestIndexListsEveryPage(t *testing.T) {
+	inDocs(t)
 	index := document(t, "README.md")
 	for _, page := range files(t, ".", ".md") {
 		if page != "README.md" && !hasMoved(t, page) && !strings.Contains(index, "]("+page+")") {

@@ -1,9 +1,7 @@
 package manual_test
 
 import (
-	"log"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,23 +9,19 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
-// TestMain runs the tests in the folder docs, so a page has the path that the manual's index gives it.
-func TestMain(m *testing.M) {
-	if err := os.Chdir("../../../docs"); err != nil {
-		log.Fatal(err)
-	}
-	os.Exit(optin.Main(m))
+func TestMain(m *testing.M) { os.Exit(optin.Main(m)) }
+
+// inDocs runs the test in the folder docs, so a page has the path that the manual's index gives it.
+// If TestMain changed the folder, Go's test cache would miss edits of the pages.
+func inDocs(t *testing.T) {
+	t.Helper()
+	t.Chdir("../../../docs")
 }
 
-// document returns a file's text. It opens the absolute path, because the test cache does not know
-// that TestMain has changed the folder, and would miss an edit of the file.
+// document returns a file's text.
 func document(t *testing.T, name string) string {
 	t.Helper()
-	path, err := filepath.Abs(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(path)
+	text, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}

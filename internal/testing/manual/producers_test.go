@@ -155,6 +155,7 @@ func migrated(t *testing.T, db *sql.DB, d dialect.Dialect, cfg outbox.Config) *o
 }
 
 func TestCalls(t *testing.T) {
+	inDocs(t)
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect) {
 		if d.Name() == "sqlite" {
 			return // it has no routines
@@ -178,6 +179,7 @@ func TestCalls(t *testing.T) {
 }
 
 func TestCancelInSQL(t *testing.T) {
+	inDocs(t)
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect) {
 		o := migrated(t, db, d, outbox.Config{})
 		for _, id := range []uuid.UUID{uuid.MustParse("0197c3a0-5b1e-7c3d-9a52-3f4b8d0e6a01"), {15: 1}} {
@@ -197,6 +199,7 @@ func TestCancelInSQL(t *testing.T) {
 }
 
 func TestDeadlineInSQL(t *testing.T) {
+	inDocs(t)
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect) {
 		if d.Name() == "sqlite" {
 			return // it has no routines
@@ -221,6 +224,7 @@ func TestDeadlineInSQL(t *testing.T) {
 }
 
 func TestInboxInSQL(t *testing.T) {
+	inDocs(t)
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect) {
 		o := migrated(t, db, d, outbox.Config{})
 		for range 2 {
@@ -234,6 +238,7 @@ func TestInboxInSQL(t *testing.T) {
 
 // TestRevisionsOnSQLite alternates the statement with Enqueue on one key.
 func TestRevisionsOnSQLite(t *testing.T) {
+	inDocs(t)
 	db := openSQLite(t)
 	o := migrated(t, db, sqlite.New(), outbox.Config{Revisions: true})
 	for want := int64(1); want < 6; want += 2 {
@@ -252,6 +257,7 @@ func TestRevisionsOnSQLite(t *testing.T) {
 }
 
 func TestPlainInsert(t *testing.T) {
+	inDocs(t)
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect) {
 		if d.Name() != "postgres" {
 			return
@@ -265,6 +271,7 @@ func TestPlainInsert(t *testing.T) {
 }
 
 func TestPlainInsertIsStrict(t *testing.T) {
+	inDocs(t)
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect) {
 		if d.Name() != "mysql" {
 			return
@@ -324,6 +331,7 @@ func vectors(t *testing.T) map[string][3]string {
 }
 
 func TestVectors(t *testing.T) {
+	inDocs(t)
 	keys := vectors(t)
 	if len(keys) != 9 {
 		t.Errorf("producers.md lists %d keys, want 9", len(keys))
@@ -349,6 +357,7 @@ func TestVectors(t *testing.T) {
 
 // TestSnippetIsTheExample keeps the page's function equal to the one that test/languages runs.
 func TestSnippetIsTheExample(t *testing.T) {
+	inDocs(t)
 	snippet := blocks(document(t, "produce/other-languages.md"), "python")[0]
 	if !strings.Contains(document(t, "../examples/python/sqlite_enqueue.py"), snippet) {
 		t.Error("the function in producers.md differs from examples/python/sqlite_enqueue.py")

@@ -16,6 +16,7 @@ import (
 
 // Each list in tables.md has one row for each table that the engines create, and no other.
 func TestTablesPageNamesEveryTable(t *testing.T) {
+	inDocs(t)
 	page := document(t, "reference/tables.md")
 	for _, d := range []dialect.Dialect{postgres.New(), mysql.New(), sqlite.New(), sqlserver.New(), oracle.New()} {
 		created := createdTables(t, d)
