@@ -73,6 +73,7 @@ func main() {
 	})
 	check(err)
 	check(r.Run(ctx))
+	check(billing.Receiver().Close())
 	check(billing.Run(ctx))
 
 	var billed Order
