@@ -59,6 +59,8 @@ type process struct {
 	name string
 	box  *outbox.Outbox
 	db   *sql.DB
+	// ownsDB is set if the relay opened db for itself.
+	ownsDB bool
 
 	cancel context.CancelFunc
 	config relay.Config
@@ -101,6 +103,7 @@ func (t *trial) startWith(with relayWith) *process {
 	t.onStop(p.end)
 	if p.db == nil {
 		p.db = t.as(cmp.Or(with.tables, &t.tables), Relay)
+		p.ownsDB = true
 	}
 	if with.dialect == nil {
 		with.dialect = t.target.Dialect
@@ -230,7 +233,7 @@ func (p *process) keep(e relay.Event) {
 	p.events = append(p.events, e)
 }
 
-// stop stops the relay gracefully and waits for it.
+// stop stops the relay gracefully and waits for it. It closes the relay's own pool, since a scenario may start many relays in turn.
 func (p *process) stop() {
 	began := time.Now()
 	p.cancel()
@@ -238,6 +241,9 @@ func (p *process) stop() {
 	// By now the relay has abandoned any unanswered settle, as if it had died.
 	if time.Since(began) > 2*p.config.Grace {
 		p.t.broker.died(p.name)
+	}
+	if p.ownsDB {
+		_ = p.db.Close()
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

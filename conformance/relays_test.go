@@ -1,0 +1,31 @@
+package conformance
+
+import (
+	"context"
+	"database/sql"
+	"path/filepath"
+	"testing"
+
+	"github.com/outbox-suite/outbox/sqlite"
+)
+
+// A scenario may run a dozen relays in turn, and a server may allow only 100 connections.
+func TestStoppedRelayClosesOnlyItsOwnPool(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "outbox.db")
+	open := func(context.Context) (*sql.DB, error) { return sqlite.Open(path) }
+	target, err := Target{Dialect: sqlite.New(), Open: open}.withDefaults()
+	if err != nil {
+		t.Fatal(err)
+	}
+	res := run(t.Context(), &target, &Scenario{run: func(t *trial) {
+		own := t.start()
+		borrower := t.startWith(relayWith{db: t.open()})
+		<-own.polled
+		t.stopRelays()
+		t.expect("connections of a stopped relay", own.db.Stats().OpenConnections, 0)
+		t.must(borrower.db.PingContext(t.ctx), "use a pool that a stopped relay had borrowed")
+	}})
+	if res.Status != Passed {
+		t.Errorf("got %+v, want %s", res, Passed)
+	}
+}
