@@ -160,7 +160,7 @@ func tellReady(ctx context.Context, p *cli.Process, o *database.Opened, f outbox
 	f.States = []string{outbox.Ready}
 	if n, _ := statusreport.Within(ctx, 2*time.Second, func(ctx context.Context) (int, error) { return o.Discardable(ctx, f, 1) }); n > 0 {
 		p.Tell("%s", o.Address("ready messages match, which are not parked: `outbox status` shows how long they wait\n"))
-		p.Tell("to list or edit them, pause their topic instead of --all, and let a relay shelve them\n")
+		p.Tell("to list or edit them, pause their topic, and let a running relay shelve them; a pause of the whole outbox shelves nothing\n")
 	}
 }
 

@@ -42,9 +42,10 @@ with any backlog. It needs no relay. The states are:
 retry. --json lists that wait by topic; a topic far back in a large backlog may be
 missing. It leaves out the waits that a pause or a pace explains.
 
-"Published" counts the last hour's messages, without replays, and needs a retention.
-On a busy outbox, it covers only the time of the last 1,000. A relay with
---until-empty or --heartbeat 0 is listed only while it holds a lane.
+"Published" counts the last hour's messages, except those that a replay or an undo
+brought back. It needs a retention. On a busy outbox, it covers only the time of the
+last 1,000. A relay with --until-empty or --heartbeat 0 is listed only while it holds
+a lane.
 
 The line PAUSED shows a pause, and the line "control" a rate limit or a TTL. Status
 warns of a pause that seems forgotten, and of a relay that will not obey.
