@@ -126,6 +126,7 @@ type Config struct {
 	// Up to 32 such backlogs get their own turns, and further ones share a turn. Each takes one of the outbox's
 	// controls, for up to ten minutes after its end. A shelved message past its deadline expires when its turn comes.
 	//
+	// A lane's retries and its backlogs take turns, so a quiet tenant's retry is about one Turn late, and sometimes several.
 	// Retries go in the order in which they are due, so an import whose messages fail delays other tenants' retries.
 	// After an outage or timeouts, it rests for up to BreakerMax instead. A key's later messages are held, and follow
 	// their first before any shelf. So an import with very long keys delays other imports, and one with few keys

@@ -71,7 +71,7 @@ func TestPauseHoldsAnImport(t *testing.T) {
 				t.Errorf("%v: %d messages passed the pause", scope, n)
 			}
 			c.resume(scope)
-			c.wantQuiet(b, "retry", 6*time.Second)
+			c.wantQuiet(b, 10, "retry", 6*time.Second)
 			if b.byTenant(t)["patient"] != 1 {
 				t.Errorf("%v: a message that came during the pause waits for the import", scope)
 			}
@@ -119,8 +119,8 @@ func TestTenantsShareAPace(t *testing.T) {
 		c.importing(1, imported, imported)
 		b := &broker{}
 		defer run(t, c.o, b, byTenant)()
-		c.wantQuiet(b, "first", 5*time.Second)
-		c.wantQuiet(b, "later", 4*time.Second)
+		c.wantQuiet(b, 10, "first", 5*time.Second)
+		c.wantQuiet(b, 10, "later", 4*time.Second)
 		time.Sleep(time.Minute)
 		b.wantAll(t, "orders", imported+20)
 		if n := b.busiest(5 * time.Second); n > 110 {
