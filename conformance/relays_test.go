@@ -20,9 +20,10 @@ func TestStoppedRelayClosesOnlyItsOwnPool(t *testing.T) {
 	res := run(t.Context(), &target, &Scenario{run: func(t *trial) {
 		own := t.start()
 		borrower := t.startWith(relayWith{db: t.open()})
-		<-own.polled
 		t.stopRelays()
-		t.expect("connections of a stopped relay", own.db.Stats().OpenConnections, 0)
+		if own.db.PingContext(t.ctx) == nil {
+			t.error("the pool of a stopped relay is still open")
+		}
 		t.must(borrower.db.PingContext(t.ctx), "use a pool that a stopped relay had borrowed")
 	}})
 	if res.Status != Passed {
