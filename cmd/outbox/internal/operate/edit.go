@@ -59,7 +59,7 @@ many of the messages were edited before.`,
 		r.by.flags(fs)
 		one.flags(fs)
 		fs.Func("id", "with --payload-file: the message's `id`", f.addID)
-		file := fs.String("file", "-", "read the corrected listing from this `file`; - is standard input")
+		file := fs.String("file", "-", "the `file` with the corrected listing; - is standard input")
 		fs.BoolVar(&r.dryRun, "dry-run", false, "check and count the messages without changing them")
 		fs.BoolVar(&r.asJSON, "json", false, "print a JSON object with the number")
 		return func(ctx context.Context, p *cli.Process) error {
