@@ -65,6 +65,9 @@ func TestBacklogDelaysNoOtherType(t *testing.T) {
 				m.enqueue(t, o, typed("bulk", 6000)...)
 				s := newService(map[string]time.Duration{"bulk": took})
 				defer run(t, o, s, sixteen)()
+				for lane := range m.Lanes { // a lane's first message waits longer, and trickle's random keys may miss a lane
+					m.enqueue(t, o, outbox.Message{Key: keyIn(lane, len(m.Lanes), 0), Topic: "well"})
+				}
 				trickle(t, m, o, s.broker, 8, 0, 3*time.Second)
 				trickle(t, m, o, s.broker, 8, 100*time.Millisecond, 500*time.Millisecond)
 				ids := m.enqueue(t, o, typed("retried", 4)...)
