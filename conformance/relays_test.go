@@ -1,19 +1,10 @@
 package conformance
 
-import (
-	"context"
-	"database/sql"
-	"path/filepath"
-	"testing"
-
-	"github.com/outbox-suite/outbox/sqlite"
-)
+import "testing"
 
 // A scenario may run a dozen relays in turn, and a server may allow only 100 connections.
 func TestStoppedRelayClosesOnlyItsOwnPool(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "outbox.db")
-	open := func(context.Context) (*sql.DB, error) { return sqlite.Open(path) }
-	target, err := Target{Dialect: sqlite.New(), Open: open}.withDefaults()
+	target, err := fileTarget(t, "").withDefaults()
 	if err != nil {
 		t.Fatal(err)
 	}

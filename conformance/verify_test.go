@@ -1,17 +1,9 @@
 package conformance
 
-import (
-	"context"
-	"database/sql"
-	"path/filepath"
-	"testing"
-
-	"github.com/outbox-suite/outbox/sqlite"
-)
+import "testing"
 
 func TestUncountedMessageIsNotAtRest(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "outbox.db")
-	target, err := Target{Dialect: sqlite.New(), Open: func(context.Context) (*sql.DB, error) { return sqlite.Open(path) }}.withDefaults()
+	target, err := fileTarget(t, "").withDefaults()
 	if err != nil {
 		t.Fatal(err)
 	}
