@@ -122,7 +122,8 @@ type Config struct {
 	// MaxBacklog is the number of waiting messages at which the receiver stops taking more, of any type. Each instance
 	// may exceed it by a tenth and a batch. Only messages that wait for their turn count. Those that are failed, dead or paused, or
 	// wait for an outage or a deploy, do not. Nor do the messages that they hold. So a blocked key or type
-	// never stops the others, but the database needs room for its messages. Default: 100,000.
+	// never stops the others, but the database needs room for its messages. The limit does not bound a handler that is
+	// throttled or often unavailable: let that handler wait for a rate limiter. Default: 100,000.
 	MaxBacklog int
 	// MaxPayload is the largest payload in bytes. A larger message is kept as dead, in parts of this
 	// size, and holds its key. The outbox's own limits do not apply. Keep it below the largest statement that the
