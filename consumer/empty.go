@@ -3,6 +3,7 @@ package consumer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
@@ -31,21 +32,26 @@ func (c *Consumer) runUntilEmpty(ctx context.Context, r *relay.Relay) error {
 	if err := cmp.Or(err, <-received); err != nil {
 		return err
 	}
-	if ctx.Err() != nil {
+	uncounted := errors.Is(broker.doubt, errUncounted)
+	switch {
+	case ctx.Err() != nil && uncounted:
+		return fmt.Errorf("consumer: stopped while messages may remain: %w: %w", ctx.Err(), errUncounted)
+	case ctx.Err() != nil:
 		advice := cmp.Or(c.receiver.State().Failure, "run again, or allow more time")
 		return fmt.Errorf("consumer: stopped while messages may remain: %w: %s", ctx.Err(), advice)
-	}
-	if broker.doubt != nil {
+	case uncounted:
+		c.notes.log.WarnContext(ctx, "the source cannot count waiting messages, so the consumer stops after an idle minute", "source", c.cfg.Source.String())
+	case broker.doubt != nil:
 		return fmt.Errorf("consumer: messages may remain at %s: %w", c.cfg.Source, broker.doubt)
 	}
 	return nil
 }
 
-// receiveAll receives until the broker is empty, or there is no hope of that.
+// receiveAll receives until the consumer has caught up, or there is no hope of that.
 func (c *Consumer) receiveAll(ctx context.Context, r *relay.Relay, broker *brokerWatch) error {
-	return c.whileReceiving(passthrough.OnCount(ctx, broker.noteCount), func(ctx context.Context) error {
+	return c.whileReceiving(passthrough.WithWatch(ctx, broker), func(ctx context.Context) error {
 		for backoff.Sleep(ctx, lookEvery) {
-			if r.Empty(ctx) && !broker.look() {
+			if !broker.look(r.Empty(ctx)) {
 				break
 			}
 		}

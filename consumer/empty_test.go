@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"io"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -49,6 +51,14 @@ func reporting(counts ...int64) tickingSource {
 	}
 }
 
+// failingCount returns a source that fails to count at each tick, and then is like rest.
+func failingCount(rest tickingSource) tickingSource {
+	return func(ctx context.Context, sink receive.Sink, tick int64) error {
+		passthrough.ReportCount(ctx, sink, -1)
+		return rest(ctx, sink, tick)
+	}
+}
+
 // delivering returns a source that counts and delivers a message at each of n ticks, and then is like rest.
 func delivering(n, count int64, rest tickingSource) tickingSource {
 	return func(ctx context.Context, sink receive.Sink, tick int64) error {
@@ -67,14 +77,16 @@ type scheduledJob struct {
 	fault   error  // the handler's result
 	handled int64  // the wanted calls of the handler
 	failure string // a part of the wanted error
+	warns   bool   // the log must say that the source cannot count
 }
 
 func (j scheduledJob) test(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 152*time.Second)
 	defer cancel()
 	box := outboxtest.New(t, outbox.Config{})
+	var log strings.Builder
 	c, err := consumer.New(box, consumer.Config{
-		Name: "billing", Source: j.source, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Name: "billing", Source: j.source, Logger: slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), &log), nil)),
 		Receive: receive.Config{MaxBacklog: 2, NewIDs: true},
 		Relay:   relay.Config{UntilEmpty: true, RetryMin: 24 * time.Hour, RetryMax: 24 * time.Hour},
 	})
@@ -98,6 +110,9 @@ func (j scheduledJob) test(t *testing.T) {
 	}
 	if ctx.Err() != nil && j.failure != ctx.Err().Error() {
 		t.Error("Run did not end by itself")
+	}
+	if warned := strings.Contains(log.String(), "cannot count"); warned != j.warns {
+		t.Errorf("the log says that the source cannot count: %t, want %t", warned, j.warns)
 	}
 	if got := handled.Load(); got != j.handled {
 		t.Errorf("the handler ran %d times, want %d", got, j.handled)
@@ -148,14 +163,22 @@ func TestUntilEmptyWithSource(t *testing.T) {
 		"stored during the stop":      {source: late, handled: 2},
 		"failing handler":             {source: delivering(4, 1, empty), fault: errors.New("no"), handled: 5},
 
-		"down":                {source: down, handled: 1, failure: "connection refused"},
-		"missing topic":       {source: warning, handled: 1, failure: "no such topic"},
-		"silent":              {source: reporting(), handled: 1, failure: "does not report"},
-		"no count":            {source: delivering(3, -1, reporting(-1)), handled: 4, failure: "cannot count"},
-		"held":                {source: reporting(7), handled: 1, failure: "counts 7"},
-		"held in one of many": {source: reporting(7, 0, 0), handled: 1, failure: "counts 7"},
-		"paused and full":     {source: delivering(9, 1, empty), paused: true, failure: "resume"},
-		"out of time":         {source: delivering(22, 1, reporting(1)), handled: 23, failure: context.DeadlineExceeded.Error()},
+		"no count":                {source: delivering(15, -1, reporting(-1)), handled: 16, warns: true},
+		"no count in one of many": {source: delivering(3, 1, reporting(0, -1)), handled: 4, warns: true},
+
+		"down":                         {source: down, handled: 1, failure: "connection refused"},
+		"missing topic":                {source: warning, handled: 1, failure: "no such topic"},
+		"silent":                       {source: reporting(), handled: 1, failure: "does not report"},
+		"the count fails":              {source: failingCount(reporting()), handled: 1, failure: "cannot count"},
+		"the count fails later":        {source: delivering(3, 1, reporting(-1)), handled: 4, failure: "cannot count"},
+		"the count fails after a zero": {source: delivering(1, 0, reporting(-1)), handled: 2, failure: "cannot count"},
+		"one count of many fails":      {source: failingCount(reporting(-1, 0)), handled: 1, failure: "cannot count"},
+		"held beside no count":         {source: reporting(-1, 0, 7), handled: 1, failure: "counts 7"},
+		"held before no count":         {source: reporting(7, 0, -1), handled: 1, failure: "may remain"},
+		"held":                         {source: reporting(7), handled: 1, failure: "counts 7"},
+		"held in one of many":          {source: reporting(7, 0, 0), handled: 1, failure: "counts 7"},
+		"paused and full":              {source: delivering(9, 1, empty), paused: true, failure: "resume"},
+		"out of time":                  {source: delivering(22, 1, reporting(1)), handled: 23, failure: context.DeadlineExceeded.Error()},
 	} {
 		t.Run(name, func(t *testing.T) { bubble.Test(t, job.test) })
 	}

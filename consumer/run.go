@@ -14,11 +14,14 @@ import (
 // relay.Config.Grace, and returns nil. It returns an error only at the start, for example if
 // the database is not ready. It logs later failures and goes on.
 //
-// With relay.Config.UntilEmpty and a source, Run handles what is stored and what waits at the broker. It returns nil
-// once the source has counted zero waiting messages twice in a row, which takes five seconds or more, and
-// nothing is left to handle. It returns an error if ctx ends first, or after an idle minute in which no message has left
-// the broker. So a source that cannot count, such as that of Pub/Sub or webhooks, always ends in an error.
-// On SQS and RabbitMQ the count can miss messages, which wait for the next run.
+// With relay.Config.UntilEmpty and a source, Run handles what is stored and what waited at the broker at its start. It
+// returns nil once it has caught up, which takes five seconds or more, and nothing is left to handle. It has caught up
+// if the source counts zero waiting messages twice in a row or, under traffic, no more than it takes in a second.
+// Stuck messages go unnoticed below that number. On SQS and RabbitMQ the count can miss messages. All these wait for the next run.
+//
+// After an idle minute, in which no message has left the broker, Run returns an error. If the source can never count, as with
+// Pub/Sub and webhooks, it logs a warning instead and returns nil. These two ignore messages sent after the start, but
+// any message from a source of your own starts the minute anew. Run also returns an error if ctx ends first.
 func (c *Consumer) Run(ctx context.Context) error {
 	if len(c.handlers) == 0 {
 		return fmt.Errorf("consumer: %w: it has no handlers: call Handle before Run", outbox.ErrInvalid)

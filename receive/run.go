@@ -57,13 +57,13 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 	receiving := position.WithKeeper(ctx, keeper{r.positions, r})
 	receiving = r.withSinkCheck(receiving)
 	for failures := 1; ; failures++ {
-		s := &session{r: r, counted: passthrough.Counted(ctx)}
+		s := &session{r: r, watch: passthrough.WatchOf(ctx)}
 		began := time.Now()
 		err := source.Receive(receiving, s)
 		if ctx.Err() != nil {
 			return nil
 		}
-		s.counted(-1)
+		s.watch.Counted(-1)
 		if time.Since(began) > maxBackoff {
 			failures = 1
 		}

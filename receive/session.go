@@ -18,7 +18,7 @@ import (
 // session is the [Sink] of one call of [Source.Receive].
 type session struct {
 	r       *Receiver
-	counted func(waiting int64)     // gets each count
+	watch   passthrough.Watch
 	refused atomic.Pointer[refusal] // the first batch that was not stored
 }
 
@@ -46,6 +46,7 @@ func (s *session) store(ctx context.Context, b batch) error {
 	if refused := s.refused.Load(); refused != nil {
 		return refused.err // these must not pass the refused batch
 	}
+	b.stored = s.reporter(ctx)
 	err := s.r.storeWhenRoom(ctx, b)
 	switch {
 	case err == nil:
@@ -62,7 +63,7 @@ func (s *session) store(ctx context.Context, b batch) error {
 
 func (s *session) Insist(ctx context.Context, deliveries []Delivery) error {
 	s.r.connected.Store(true)
-	b := batch{messages: s.decode(deliveries)}
+	b := batch{messages: s.decode(deliveries), stored: s.reporter(ctx)}
 	if err := s.r.storeWhenRoom(ctx, b); err != nil {
 		s.r.insisting.Add(1)
 		s.r.insist(ctx, &refusal{b, err})
@@ -73,6 +74,12 @@ func (s *session) Insist(ctx context.Context, deliveries []Delivery) error {
 	}
 	s.noteStored()
 	return nil
+}
+
+// reporter returns a function that tells the watch about the new messages of one call.
+func (s *session) reporter(ctx context.Context) func(n int) {
+	recent := passthrough.IsRecent(ctx)
+	return func(n int) { s.watch.Stored(n, recent) }
 }
 
 func (s *session) noteStored() {
@@ -100,7 +107,7 @@ func (s *session) Waiting(n int64) {
 	if s.refused.Load() == nil {
 		s.r.noteSuccess()
 	}
-	s.counted(n)
+	s.watch.Counted(n)
 }
 
 func (s *session) Warn(err error) { s.r.warn(err) }

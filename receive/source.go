@@ -57,7 +57,7 @@ type Sink interface {
 	//
 	// Include the messages that the broker will not deliver yet, as far as it counts them: those that any instance has
 	// not acknowledged, delayed ones, and those behind an open transaction. Zero says that the consumer has caught up.
-	// A consumer with relay.Config.UntilEmpty ends after two zeros in a row.
+	// A consumer with relay.Config.UntilEmpty relies on the count. If that is always -1, it ends after a minute without messages.
 	Waiting(n int64)
 	// Warn reports a fault that stops only some messages, such as one missing topic of several. Operators see it as
 	// the receiver's failure until Receive returns, or until Warn is called with nil.

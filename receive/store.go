@@ -34,6 +34,8 @@ type batch struct {
 	moves []position.Move
 	// complete reports whether the batch has all messages of its moves. Otherwise the positions stay where they are.
 	complete bool
+	// stored, if set, gets the number of new messages in each transaction that has any.
+	stored func(n int)
 }
 
 // storeWhenRoom waits until the backlog is below its limit, and stores the messages.
@@ -76,6 +78,9 @@ func (r *Receiver) store(ctx context.Context, b batch) error {
 			return r.storeError(ctx, "store", err)
 		}
 		r.announce(ctx, fresh, len(part))
+		if len(fresh) > 0 && b.stored != nil {
+			b.stored(len(fresh))
+		}
 		if len(fresh) > 0 && needsWitness {
 			r.watch(commitOf(fresh)) //nolint:contextcheck // the checks outlive the call
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/passthrough"
 )
 
 // blindLooks is how many looks in a row may fail to get the group's offsets, as while its coordinator changes.
@@ -73,7 +75,7 @@ func (m *member) waiting(ctx context.Context, lag int64, warning error) {
 	}
 	m.sink.Warn(errors.Join(m.absent, m.source.commits.failure(), warning))
 	if m.connected {
-		m.sink.Waiting(lag)
+		passthrough.ReportCount(ctx, m.sink, lag)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"path"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -188,6 +190,12 @@ func (q *subscription) Pull(ctx context.Context, _ string) (deliveries []receive
 		backoff.Sleep(ctx, emptyDelay)
 	}
 	return deliveries, handles, nil
+}
+
+// SentAt implements [pull.Uncounted]. It reads the time from the delivery's ID.
+func (*subscription) SentAt(d receive.Delivery) time.Time {
+	millis, _ := strconv.ParseInt(path.Base(d.ID), 10, 64)
+	return time.UnixMilli(millis)
 }
 
 func (q *subscription) Extend(ctx context.Context, handles []string) error {

@@ -12,6 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -124,17 +125,17 @@ func (r *reader) watch(ctx context.Context) error {
 				warning.Do(func() {
 					r.Logger.WarnContext(ctx, "the source cannot count the queue, and goes on reading it", "queue", r.Queue, "error", err)
 				})
-				r.sink.Waiting(-1)
+				passthrough.ReportCount(ctx, r.sink, -1)
 				err = nil
 			case err != nil:
 			case q.Consumers == 0: // the server gives zeros if a quorum queue is slow to answer
-				r.sink.Waiting(-1)
+				passthrough.ReportCount(ctx, r.sink, -1)
 			default:
 				r.sink.Waiting(int64(q.Messages) + r.held.Load())
 			}
 			answered <- err
 		}()
-		if err := r.await(answered); err != nil {
+		if err := r.await(ctx, answered); err != nil {
 			return err
 		}
 		if !backoff.Sleep(ctx, lookEvery) {
@@ -149,14 +150,14 @@ func (r *reader) isOnlyRefused(err error) bool {
 }
 
 // await waits for the server's answer. That may be stuck behind messages that do not fit in memory.
-func (r *reader) await(answered <-chan error) error {
+func (r *reader) await(ctx context.Context, answered <-chan error) error {
 	for {
 		select {
 		case err := <-answered:
 			return err
 		case <-time.After(lookEvery):
 			if r.valve.shut() {
-				r.sink.Waiting(-1)
+				passthrough.ReportCount(ctx, r.sink, -1)
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
@@ -72,7 +73,7 @@ func (c *consumer) look(ctx context.Context, readers []*reader, sink receive.Sin
 		}
 	}
 	sink.Warn(track.Undecided(positions...))
-	sink.Waiting(total)
+	passthrough.ReportCount(ctx, sink, total)
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/configerr"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -152,7 +153,7 @@ func (s *session) store(ctx context.Context, sink receive.Sink, first request) e
 			more = false
 		}
 	}
-	err := sink.Store(ctx, deliveries)
+	err := sink.Store(passthrough.WithRecent(ctx), deliveries)
 	for _, stored := range answers {
 		stored <- err == nil
 	}

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -22,12 +23,14 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // sign returns a copy of h with a signature by secretNew.
@@ -344,5 +347,39 @@ func TestSourceWithAConsumer(t *testing.T) {
 			err = fmt.Errorf("%d messages are dead; want 1", stats.Dead)
 		}
 		return err
+	})
+}
+
+func TestScheduledJobEndsUnderTraffic(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		s := newSource(t, webhook.SourceConfig{})
+		c, err := consumer.New(outboxtest.New(t, outbox.Config{}), consumer.Config{
+			Name: "billing", Source: s, Logger: slog.New(slog.DiscardHandler),
+			Receive: receive.Config{Plain: true}, Relay: relay.Config{UntilEmpty: true},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var accepted, handled atomic.Int64
+		consumer.Handle(c, outbox.Event[int]{Type: "billing"}, func(context.Context, *sql.Tx, int) error {
+			handled.Add(1)
+			return nil
+		})
+		var sender sync.WaitGroup
+		sender.Go(func() {
+			for n := 0; backoff.Sleep(ctx, 3*time.Second); n++ {
+				if post(t, s, fmt.Sprint(n)).Code < 300 {
+					accepted.Add(1)
+				}
+			}
+		})
+		err = c.Run(ctx)
+		cancel()
+		sender.Wait()
+		if err != nil || accepted.Load() == 0 || handled.Load() < accepted.Load() {
+			t.Errorf("Run returned %v after %d of %d accepted messages, want nil after all", err, handled.Load(), accepted.Load())
+		}
 	})
 }

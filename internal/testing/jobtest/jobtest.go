@@ -34,14 +34,12 @@ func RunLong(t *testing.T, target sourcetest.Target) {
 	})
 }
 
-// RunLongUncounted is like [RunLong] for a source that cannot count. Its job handles all that waits, and then says so.
+// RunLongUncounted is like [RunLong] for a source that cannot count. Its job handles all that waits, and ends after an idle minute.
 func RunLongUncounted(t *testing.T, target sourcetest.Target) {
 	t.Helper()
 	t.Run("UntilEmpty", func(t *testing.T) {
-		err := newJob(t, target).run(60)
-		if err == nil || !strings.Contains(err.Error(), "cannot count") {
-			t.Errorf("got %v, want an error that the source cannot count", err)
-		}
+		j := newJob(t, target)
+		j.must(j.run(60))
 	})
 }
 

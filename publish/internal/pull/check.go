@@ -3,6 +3,8 @@ package pull
 import (
 	"context"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/passthrough"
 )
 
 const (
@@ -36,7 +38,7 @@ func (l *loop) report(ctx context.Context, waiting int64, err error) error {
 	switch {
 	case err == nil:
 		l.answered.Store(true)
-		l.sink.Waiting(waiting)
+		l.count(ctx, waiting)
 	case !isPassing(err), ctx.Err() != nil:
 		return err
 	case l.answered.Load(): // otherwise the readers will show whether the source works
@@ -44,7 +46,16 @@ func (l *loop) report(ctx context.Context, waiting int64, err error) error {
 			l.warned = time.Now()
 			l.log.WarnContext(ctx, "the source goes on, but cannot see its backlog, settings and losses for now", "error", err)
 		}
-		l.sink.Waiting(-1)
+		l.count(ctx, -1)
 	}
 	return nil
+}
+
+// count passes a count to the sink.
+func (l *loop) count(ctx context.Context, waiting int64) {
+	if _, uncounted := l.queue.(Uncounted); uncounted {
+		l.sink.Waiting(waiting)
+		return
+	}
+	passthrough.ReportCount(ctx, l.sink, waiting)
 }

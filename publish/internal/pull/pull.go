@@ -12,6 +12,7 @@ import (
 	"context"
 	"crypto/rand"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,6 +35,12 @@ type Queue interface {
 	Ack(ctx context.Context, handles []string) error
 }
 
+// Uncounted is a [Queue] that can never count its messages. Their age shows whether it has a backlog.
+type Uncounted interface {
+	// SentAt returns when the broker got a message that Pull has returned.
+	SentAt(d receive.Delivery) time.Time
+}
+
 // lastAck is how long a source that stops goes on to acknowledge what it has stored.
 const lastAck = 2 * time.Second
 
@@ -42,7 +49,7 @@ const lastAck = 2 * time.Second
 func Run(ctx context.Context, sink receive.Sink, q Queue, readers int, deadline time.Duration, log *slog.Logger) error {
 	taking, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	l := &loop{queue: q, sink: sink, deadline: deadline, log: log, stop: stop}
+	l := &loop{queue: q, sink: sink, deadline: deadline, log: log, stop: stop, began: time.Now()}
 	if err := l.firstCheck(ctx); err != nil {
 		return err
 	}
@@ -64,6 +71,7 @@ type loop struct {
 	sink     receive.Sink
 	deadline time.Duration
 	log      *slog.Logger
+	began    time.Time
 	stop     func(error) // ends the taking of messages
 	answered atomic.Bool // a check or a pull has succeeded
 	warned   time.Time   // when a failed check was last logged
@@ -115,10 +123,19 @@ func (l *loop) store(ctx context.Context, deliveries []receive.Delivery, handles
 			}
 		})
 	})
+	if l.areRecent(deliveries) {
+		ctx = passthrough.WithRecent(ctx)
+	}
 	if insister, ok := l.sink.(receive.Insister); ok {
 		return insister.Insist(ctx, deliveries)
 	}
 	return l.sink.Store(passthrough.WithInsist(ctx), deliveries) // the sink may wrap a receiver's
+}
+
+// areRecent reports whether the queue shows that all deliveries were sent after the loop began.
+func (l *loop) areRecent(deliveries []receive.Delivery) bool {
+	q, ok := l.queue.(Uncounted)
+	return ok && !slices.ContainsFunc(deliveries, func(d receive.Delivery) bool { return q.SentAt(d).Before(l.began) })
 }
 
 func (l *loop) extend(ctx context.Context, handles []string) error {

@@ -154,3 +154,27 @@ func TestStopAcknowledgesWhatIsStored(t *testing.T) {
 		}
 	})
 }
+
+// A failureWatch notes whether a count has failed.
+type failureWatch struct {
+	passthrough.Watch
+	failed bool
+}
+
+func (w *failureWatch) CountFailed() { w.failed = true }
+
+type uncountedQueue struct{ *queue }
+
+func (uncountedQueue) SentAt(receive.Delivery) time.Time { return time.Time{} }
+
+func TestUnknownCountFailsUnlessQueueIsUncounted(t *testing.T) {
+	for q, want := range map[pull.Queue]bool{new(queue): true, uncountedQueue{new(queue)}: false} {
+		bubble.Test(t, func(t *testing.T) {
+			var w failureWatch
+			_ = pull.Run(passthrough.WithWatch(t.Context(), &w), sink(refuse), q, 1, deadline, slog.Default())
+			if w.failed != want {
+				t.Errorf("%T: the count has failed: %t, want %t", q, w.failed, want)
+			}
+		})
+	}
+}
