@@ -1,6 +1,8 @@
 package outbox
 
 import (
+	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -8,6 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // Errors to test for with [errors.Is].
@@ -139,6 +142,16 @@ func (o *Outbox) wrap(op string, err error) error {
 		return fmt.Errorf("%s (%s): %w", op, o.engine().Dialect.Name(), err)
 	}
 	return shell.AddressError(&Error{Op: op, Engine: o.engine().Dialect.Name(), Class: o.engine().Dialect.Classify(err), Err: err}, shell.Selector(o.tables))
+}
+
+// wrapTx is like wrap, for the beginning or the commit of a transaction under ctx.
+func (o *Outbox) wrapTx(ctx context.Context, op string, err error) error {
+	d := o.Dialect()
+	e := &Error{Op: op, Engine: d.Name(), Class: d.Classify(err), Err: sqltx.MatchContext(ctx, d, err)}
+	if errors.Is(err, sql.ErrTxDone) {
+		e.Class = dialect.Other // no commit was sent, so the outcome is known even if ctx has ended
+	}
+	return shell.AddressError(e, shell.Selector(o.tables))
 }
 
 // ErrMoved means that the outbox has moved to another database, or is moving there. The

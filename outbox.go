@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/seat"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // Tx is the open transaction that carries the business change. *sql.Tx implements it, and an
@@ -46,7 +47,7 @@ type Config struct {
 	// next. Messages with a key cannot be delayed. All producers of a table must use the
 	// same setting, and the engine's Store must be a [dialect.Reviser]. Default: false.
 	Revisions bool
-	// Logger receives the warnings of [Outbox.Check] and [Outbox.Migrate].
+	// Logger receives the warnings of [Outbox.Check], [Outbox.Migrate] and [Outbox.InTx].
 	// Default: [slog.Default].
 	Logger *slog.Logger
 }
@@ -68,6 +69,7 @@ type Outbox struct {
 	wakeups wakeups
 	logger  *slog.Logger
 	warned  sync.Map // the warnings logged so far
+	nesting sqltx.Nesting
 }
 
 // These names are unexported, so only this module can call engine.Of and seat.Take.

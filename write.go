@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/google/uuid"
@@ -69,23 +70,37 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 // f fails or panics, it rolls back. A commit error has class [dialect.OutcomeUnknown]
 // if the commit may have taken effect. f must leave commit and rollback to InTx.
 // InTx does not retry. opts may be nil, for the database's default isolation level.
+//
+// If the end of ctx makes InTx or a statement of f fail, the error also matches ctx.Err(). That does not prove a
+// rollback: only the Class of the [*Error] tells. Other errors of f are returned unchanged.
+//
+// Transactions do not nest. Inside InTx or a handler's transaction, InTx takes a second connection and commits by
+// itself. With a single writer or a pool of one connection, it waits for its own caller. If ctx comes from such a
+// transaction of the same pool, the outbox logs one warning, and the error of that wait names the cause.
 func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx context.Context, tx *sql.Tx) error) error {
-	tx, end, err := dialect.Begin(ctx, o.engine().Dialect, o.db, opts)
+	nested := o.nesting.Check(ctx, o.db, "InTx", cmp.Or(o.logger, slog.Default()))
+	err := o.transact(ctx, opts, f)
+	if nested {
+		return sqltx.ExplainNested(ctx, o.Dialect(), "InTx", err)
+	}
+	return err
+}
+
+// transact runs the transaction of InTx.
+func (o *Outbox) transact(ctx context.Context, opts *sql.TxOptions, f func(context.Context, *sql.Tx) error) error {
+	tx, end, err := dialect.Begin(ctx, o.Dialect(), o.db, opts)
 	if err != nil {
-		return o.wrap("begin", err)
+		return o.wrapTx(ctx, "begin", err)
 	}
 	defer end.Rollback() //nolint:errcheck // a no-op after a commit; otherwise the first error counts
 	watch := sqltx.NewWatch(tx)
 	defer watch.Stop()
 	watch.Add(&o.wakeups, nil) // f may enqueue through a wrapper of tx, or in SQL
-	if err := f(ctx, tx); err != nil {
-		return err
+	if err := sqltx.Call(ctx, o.db, o.logger, tx, f); err != nil {
+		return sqltx.MatchContext(ctx, o.Dialect(), err)
 	}
-	if err := end.Commit(); errors.Is(err, sql.ErrTxDone) {
-		// No commit was sent, so the outcome is known even if ctx has ended.
-		return &Error{Op: "commit", Engine: o.engine().Dialect.Name(), Class: dialect.Other, Err: err}
-	} else if err != nil {
-		return o.wrap("commit", err)
+	if err := end.Commit(); err != nil {
+		return o.wrapTx(ctx, "commit", err)
 	}
 	watch.Committed()
 	return nil

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -121,7 +122,10 @@ func cloneMessages(messages []relay.Message) []relay.Message {
 // callOne calls the type's handler with index i.
 func (t *transaction) callOne(ctx context.Context, i int, messages []relay.Message) error {
 	t.ran = true
-	return t.handler.run[i].call(ctx, t.tx, messages)
+	c := t.consumer
+	return sqltx.Call(ctx, c.outbox.DB(), c.notes.log, t.tx, func(ctx context.Context, tx any) error {
+		return t.handler.run[i].call(ctx, tx, messages)
+	})
 }
 
 // call calls f, and turns its panic into an error.

@@ -71,6 +71,8 @@ type Inbox struct {
 	engine *engine.Engine
 	cfg    Config
 	made   time.Time
+
+	nesting sqltx.Nesting
 }
 
 // New returns an inbox for an engine. It validates cfg and does no I/O; call
@@ -139,6 +141,9 @@ func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
 // effect. If the outcome stays unknown, the error has class [dialect.OutcomeUnknown].
 // After any error it is safe to pass the message again.
 //
+// As with [outbox.Outbox.InTx], an error that the end of ctx causes also matches ctx.Err(), even if f returns it. Inside
+// another transaction, Handle commits by itself and logs one warning; use [Inbox.Record] there.
+//
 // Give ctx a deadline. Some engines pass it on to the server, which then frees the
 // transaction's locks even if this machine vanishes. Without one, they rely on TCP
 // keepalive, which takes about a minute and does not work through a proxy or pooler.
@@ -176,8 +181,15 @@ func (in *Inbox) handle(ctx context.Context, db *sql.DB, job once.Job, f func(ct
 		open = tx
 		return sqltx.Join(tx, end), err
 	}
-	job.Effect = func(ctx context.Context, _ dialect.Tx) error { return f(ctx, open) }
-	return job.Do(ctx)
+	job.Effect = func(ctx context.Context, _ dialect.Tx) error { return sqltx.Call(ctx, db, nil, open, f) }
+	const method = "Inbox.Handle"
+	nested := in.nesting.Check(ctx, db, method, nil)
+	handled, err = job.Do(ctx)
+	err = sqltx.MatchContext(ctx, in.engine.Dialect, err)
+	if nested {
+		err = sqltx.ExplainNested(ctx, in.engine.Dialect, method, err)
+	}
+	return handled, err
 }
 
 // Record stores the message's id in the caller's transaction. If fresh is false, the

@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // Open returns a pool for a DSN in either of libpq's forms: a URL or key=value pairs. It
@@ -99,8 +100,10 @@ func (nativeTx) Rollback() error { return errCallersTx }
 // If do returns an error or panics, or anything else fails, InTx rolls back. The function
 // do must not end the transaction. If the context ends or the connection breaks during the
 // COMMIT, the outcome is unknown. Like the connection, InTx serves one goroutine at a time.
+// An error that the end of ctx causes also matches ctx.Err().
 // Call WakeKeys on the outbox afterwards, as after any commit.
 func InTx(ctx context.Context, conn *pgx.Conn, do func(tx pgx.Tx, last dialect.Tx) error) (err error) {
+	defer func() { err = sqltx.MatchContext(ctx, engine{}, err) }()
 	tx, err := conn.Begin(ctx)
 	if err != nil {
 		return err

@@ -171,9 +171,9 @@ func (r *Receiver) write(ctx context.Context, messages []message, move position.
 	}
 	fresh, err = r.writeAtOnce(ctx, messages, move)
 	if errors.Is(err, errors.ErrUnsupported) {
-		return r.writeInSteps(ctx, messages, move)
+		fresh, err = r.writeInSteps(ctx, messages, move)
 	}
-	return fresh, err
+	return fresh, sqltx.MatchContext(ctx, r.outbox.Dialect(), err)
 }
 
 // writeInSteps runs the transaction with the operations that every engine has.

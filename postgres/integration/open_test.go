@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -168,6 +169,18 @@ func TestInTx(t *testing.T) {
 					t.Errorf("InTx returned %v, want context.Canceled", err)
 				}
 				f.Is("ready", f.ReadyTopics(), []string{"a", "b", "c"})
+
+				// The driver closes the connection of a canceled statement, and the next one reports only that.
+				gone, cancel = context.WithCancel(ctx)
+				err = postgres.InTx(gone, conn, func(tx pgx.Tx, _ dialect.Tx) error {
+					cancel()
+					_ = tx.Conn().Close(ctx)
+					_, err := tx.Exec(ctx, "SELECT 1")
+					return err
+				})
+				if !errors.Is(err, context.Canceled) || !errors.Is(err, pgconn.ErrConnClosed) {
+					t.Errorf("InTx returned %v, want context.Canceled and the driver's error", err)
+				}
 			})
 		}
 	})

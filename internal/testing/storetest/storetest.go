@@ -161,6 +161,7 @@ var tests = []test{
 	{"EarlyCommit", testEarlyCommit},
 	{"HiddenCommit", testHiddenCommit},
 	{"HiddenRollback", (*Fixture).CheckHiddenRollback},
+	{"ContextEnds", testContextEnds},
 	{"ProbeReadsOneRow", testProbeReadsOneRow},
 	{"WarningsFailNoCheck", testWarningsFailNoCheck},
 	{"FixedStatements", testFixedStatements},
