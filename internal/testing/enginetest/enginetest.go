@@ -122,3 +122,20 @@ func LanesAbove(f *storetest.Fixture, floor int64) []int {
 	f.OK(err)
 	return storetest.LanesOf(lanes)
 }
+
+// Names checks that Inspect, through db, finds one problem and one warning with these texts beyond what it finds
+// through the fixture's pool. An empty text means none.
+func Names(f *storetest.Fixture, db *sql.DB, problem, warning string) {
+	f.Helper()
+	usual := f.Inspect()
+	found, err := f.Store.Inspect(f.Context(), db)
+	f.OK(err)
+	check := func(got, usual []string, want string) {
+		f.Helper()
+		got = slices.DeleteFunc(got, func(text string) bool { return slices.Contains(usual, text) })
+		f.Says(got, want)
+		f.Is("findings", got, got[:min(len(got), len(want), 1)])
+	}
+	check(found.Problems, usual.Problems, problem)
+	check(found.Warnings, usual.Warnings, warning)
+}
