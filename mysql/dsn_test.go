@@ -43,7 +43,6 @@ func TestOptionsAreRefusedByName(t *testing.T) {
 		"tls":                             `"tls" has no value`,
 		"strict=true":                     `"strict"`,
 		"timeout=s3cret":                  `"timeout"`,
-		"collation=gbk_bin":               "option collation",
 		"ca=dsn.go":                       "option ca: dsn.go has no certificates",
 		"ca=dsn.go&tls=skip-verify":       "option ca needs tls=true",
 		"verify_host=false&tls=true":      "verify_host needs the option ca",

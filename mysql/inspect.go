@@ -48,6 +48,14 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 
 // inspect examines a server that is not refused.
 func (s *store) inspect(ctx context.Context, tx *sql.Tx, found *diagnose.Report) error {
+	readable, err := inspectTransfer(ctx, tx, found)
+	if err != nil {
+		return err
+	}
+	if !readable {
+		found.Lanes = s.tables.Lanes // as for a refused server
+		return nil
+	}
 	st, err := s.standing(ctx, tx)
 	found.Server, found.Schema = cmp.Or(found.Server, serverName(st.server)), st.schema
 	if text := tooOld(st.server); text != "" {

@@ -31,28 +31,15 @@ const (
 // tagSession gives a session a tag, if it can. Some clusters refuse user-level locks.
 func tagSession(ctx context.Context, conn driver.QueryerContext) tag {
 	// ProxySQL answers exactly this text itself. It ends abandoned sessions, and would never again share one with a lock.
-	product, err := firstValue(ctx, conn, "select @@version_comment limit 1")
-	if err != nil || product == "(ProxySQL)" {
+	product, err := firstRow(ctx, conn, "select @@version_comment limit 1")
+	if err != nil || product[0] == "(ProxySQL)" {
 		return ""
 	}
 	name := "outbox_session_" + rand.Text()
-	if _, err := firstValue(ctx, conn, "SELECT GET_LOCK('"+name+"', 0)"); err != nil {
+	if _, err := firstRow(ctx, conn, "SELECT GET_LOCK('"+name+"', 0)"); err != nil {
 		return ""
 	}
 	return tag(name)
-}
-
-// firstValue runs a query with one column, and returns its first value if that is text.
-func firstValue(ctx context.Context, conn driver.QueryerContext, query string) (string, error) {
-	rows, err := conn.QueryContext(ctx, query, nil)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = rows.Close() }()
-	row := make([]driver.Value, 1)
-	err = rows.Next(row)
-	text, _ := row[0].([]byte)
-	return string(text), err
 }
 
 // A killer ends the abandoned sessions of a pool.

@@ -63,7 +63,8 @@ func (l limits) statement(timeout time.Duration) string {
 // fitting is a connector whose connections fit their limits to each user.
 type fitting struct {
 	driver.Connector
-	limits limits
+	limits      limits
+	interpolate bool // turn interpolateParams on where that is safe
 }
 
 // configKey is the context key of a **mysql.Config that receives a new connection's settings.
@@ -81,7 +82,12 @@ func (f fitting) Connect(ctx context.Context) (driver.Conn, error) {
 	if !ok || c.config == nil {
 		return inner, nil
 	}
-	c.lowerTableLimit(ctx)
+	found := readPresets(ctx, c.driverConn)
+	c.config.InterpolateParams = f.interpolate && found.charsets.canInterpolate()
+	if !c.config.InterpolateParams && found.charsets.convert() {
+		_, _ = c.driverConn.ExecContext(ctx, stopConvertingSQL, nil) // if the server refuses, Inspect reports the settings
+	}
+	c.lowerTableLimit(ctx, found.table)
 	if !c.IsValid() {
 		_ = c.Close()
 		return nil, cmp.Or(ctx.Err(), driver.ErrBadConn)
@@ -105,26 +111,18 @@ type driverConn interface {
 // A fitted connection has the limits for one timeout.
 type fitted struct {
 	driverConn
-	config  *mysql.Config // the driver reads it before each read from the network
+	config  *mysql.Config // the driver reads it before each statement and each read from the network
 	limits  limits
 	timeout time.Duration
 }
 
 // lowerTableLimit lowers a new session's tableLimit, if the server allows that. It never raises the server's value.
-func (c *fitted) lowerTableLimit(ctx context.Context) {
-	if c.limits.table == 0 {
-		return
-	}
-	seconds, err := firstValue(ctx, c.driverConn, "SELECT CAST(@@"+tableLimit+" AS BINARY)")
-	if err != nil {
-		return
-	}
-	preset, err := time.ParseDuration(seconds + "s")
-	if err != nil || preset <= c.limits.table {
+func (c *fitted) lowerTableLimit(ctx context.Context, preset time.Duration) {
+	if c.limits.table == 0 || preset <= c.limits.table {
 		return
 	}
 	limit := sessionLimit{name: tableLimit, least: c.limits.table, most: preset}
-	_, err = c.driverConn.ExecContext(ctx, "SET SESSION "+tableLimit+" = "+limit.seconds(0), nil)
+	_, err := c.driverConn.ExecContext(ctx, "SET SESSION "+tableLimit+" = "+limit.seconds(0), nil)
 	if err == nil {
 		c.limits.session = append(slices.Clip(c.limits.session), limit)
 	}

@@ -4,11 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"errors"
-	"net/url"
-	"regexp"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -36,10 +31,15 @@ const poolSize = 20
 // The pool holds at most 20 connections; [sql.DB.SetMaxOpenConns] raises that. Options
 // that the DSN omits get values that suit a relay: timeouts for connecting, writing and
 // reading, lock waits shorter than those, the server's max_allowed_packet, and
-// interpolateParams. Open leaves that off for unsafe character sets, such as GBK.
-// A wait_timeout of 30 seconds frees the locks of a client that the network has cut off.
+// interpolateParams. A wait_timeout of 30 seconds frees the locks of a client that the network has cut off.
 // Set a longer one if your transactions pause for longer. For a consumer's handler, these
 // defaults grow to fit its timeout.
+//
+// The driver cannot escape arguments in GBK, Big5, SJIS and their relatives. So the pool asks each new connection for
+// its character set. If that is unsafe or unknown, the connection uses prepared statements, even with
+// interpolateParams=true. The pool does not notice a later SET NAMES: choose such a character set in the DSN.
+// A connection that uses prepared statements sets character_set_connection to character_set_client if they differ,
+// because the server would otherwise convert binary arguments.
 //
 // If a context ends or a read times out during a statement, the pool ends that session on the server, over one further
 // connection. So raise readTimeout for statements that take long. Each session holds a named lock for that purpose,
@@ -80,9 +80,8 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 	if !options.Has("maxAllowedPacket") {
 		config.MaxAllowedPacket = 0
 	}
-	if !options.Has("interpolateParams") {
-		config.InterpolateParams = canInterpolate(options)
-	}
+	interpolate := config.InterpolateParams || !options.Has("interpolateParams")
+	config.InterpolateParams = false // until a connection has named its character set
 	for _, v := range sessionLimits {
 		if !options.Has(v.name) {
 			if config.Params == nil {
@@ -106,30 +105,17 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 	if err != nil {
 		return nil, err
 	}
+	fit := fitting{Connector: connector, limits: ours, interpolate: interpolate}
 	var db *sql.DB
 	if kills {
-		db = openKilling(fitting{connector, ours}, connector)
+		db = openKilling(fit, connector)
 	} else {
-		db = openRetiring(fitting{connector, ours})
+		db = openRetiring(fit)
 	}
 	db.SetMaxOpenConns(poolSize)
 	db.SetMaxIdleConns(poolSize)
 	db.SetConnMaxIdleTime(20 * time.Second) // before the server ends them
 	return db, nil
-}
-
-// unsafeCharset matches the character sets in which a backslash can be the second byte of a character.
-var unsafeCharset = regexp.MustCompile(`(?i)big5|gbk|gb2312|gb18030|sjis|cp932`)
-
-// canInterpolate reports whether the driver can escape arguments safely. It checks only the option collation itself.
-func canInterpolate(options url.Values) bool {
-	for name, values := range options {
-		choosesCharset := name == "charset" || strings.Contains(strings.ToLower(name), "character_set_client")
-		if choosesCharset && slices.ContainsFunc(values, unsafeCharset.MatchString) {
-			return false
-		}
-	}
-	return true
 }
 
 // newConnector returns a connector that takes each password from source, unless that is nil.
@@ -149,8 +135,8 @@ func newConnector(config *mysql.Config, source login.Source) (driver.Connector, 
 		return nil
 	}))
 	connector, err := mysql.NewConnector(config)
-	if err != nil { // parse has checked everything else
-		return nil, errors.New("dsn option collation is not safe with interpolateParams: choose another, or add interpolateParams=false")
+	if err != nil { // parse has checked the same
+		return nil, errDSN
 	}
 	return connector, nil
 }
