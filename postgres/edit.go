@@ -17,6 +17,9 @@ func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error
 	}
 	f := s.filters().Parked(e.Filter())
 	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		if err := s.setFormats(ctx, tx); err != nil {
+			return false, err
+		}
 		return true, sqlstore.EditSteps{
 			LockLane: func() error { return s.lockLane(ctx, tx, e.Old.Lane) },
 			Rows:     func() ([]dialect.Parked, error) { return s.parked(ctx, tx, e.Filter(), 0, 2) },

@@ -185,6 +185,9 @@ func hint(err error) error {
 		return hintError{err, "a pooler between here and the server mixes up prepared statements: " +
 			"add default_query_exec_mode=exec to the DSN, or binary_parameters=yes for lib/pq"}
 	}
+	if strings.HasSuffix(err.Error(), "invalid hex format") { // pgx has no type for it
+		return hintError{err, "the driver cannot read bytea_output=escape: set it to hex, or call Check first, which adapts to it"}
+	}
 	if isDenied(err) {
 		return hintError{err, "`outbox schema --grants` prints what each role needs"}
 	}

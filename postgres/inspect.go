@@ -3,12 +3,9 @@ package postgres
 import (
 	"cmp"
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/diagnose"
@@ -23,12 +20,16 @@ type session struct {
 	number                                  int
 	version, encoding, role, database       string
 	standby, readOnly, asynchronous, strict bool
+	clientEncoding                          string
+	noArrayNulls                            bool
+	// unusualFormats reports whether bytea_output or DateStyle differs from what formatsSQL sets.
+	unusualFormats bool
 }
 
 func (s *store) session(ctx context.Context, db querier) (on session, err error) {
 	_, err = query1(ctx, db, []any{
 		&on.number, &on.version, &on.encoding, &on.role, &on.database,
-		&on.standby, &on.readOnly, &on.asynchronous, &on.strict,
+		&on.standby, &on.readOnly, &on.asynchronous, &on.strict, &on.clientEncoding, &on.noArrayNulls, &on.unusualFormats,
 	}, s.sql.session)
 	return on, err
 }
@@ -57,6 +58,9 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (_ dialect.Inspectio
 	in.Server, in.Schema = cmp.Or(v.relative.name, "PostgreSQL "+session.version), s.tables.Schema
 	in.settings()
 	err = in.driver(ctx)
+	if err == nil {
+		err = in.arrayNulls(ctx)
+	}
 	if err == nil {
 		err = in.tables(ctx)
 	}
@@ -92,6 +96,11 @@ func (in *inspector) settings() {
 	if on.encoding != "UTF8" {
 		in.Problemf("the database's encoding is %s, which cannot store all text: use a database with encoding UTF8", on.encoding)
 	}
+	// The server does not convert for SQL_ASCII. Other encodings work as long as all sessions agree and can spell the text.
+	if !slices.Contains([]string{"UTF8", "SQL_ASCII", on.encoding}, on.clientEncoding) {
+		in.Warnf("client_encoding is %s but programs send UTF-8, so the server refuses or garbles keys, topics and headers that are not ASCII: "+
+			"let the outbox drain, then set it to UTF8 for all its users", on.clientEncoding)
+	}
 	if on.standby {
 		in.Problemf("the server is a standby, which accepts no writes: %s", standbyRemedy)
 	} else if on.readOnly {
@@ -105,29 +114,6 @@ func (in *inspector) settings() {
 	case on.asynchronous:
 		in.NotDurable("synchronous_commit=off", "set it to on for producers and consumers")
 	}
-}
-
-// driver checks that a message's column types survive a round trip through a driver other than pgx.
-func (in *inspector) driver(ctx context.Context) error {
-	pool, ok := in.db.(*sql.DB)
-	if !ok || isPgx(pool) {
-		return nil
-	}
-	var (
-		want    = [16]byte{0, '\'', '\\', 0xff}
-		id      [16]byte
-		payload []byte
-		epoch   time.Time
-	)
-	_, err := query1(ctx, pool, []any{uuidColumn{&id}, &payload, utcColumn{&epoch}}, echoSQL, uuidText(want), [][]byte{want[:]})
-	if err == nil && (id != want || !slices.Equal(payload, want[:]) || !epoch.Equal(time.Date(1970, 1, 1, 0, 0, 0, 0, time.UTC))) {
-		err = errors.New("values come back changed")
-	}
-	if err == nil || (engine{}).Classify(err) != dialect.Other {
-		return err
-	}
-	in.Problemf("driver %T cannot carry messages (%v): set DateStyle to ISO and bytea_output to hex, or open the pool with postgres.Open", pool.Driver(), err)
-	return nil
 }
 
 func (in *inspector) tables(ctx context.Context) (err error) {

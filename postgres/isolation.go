@@ -9,10 +9,10 @@ import (
 
 // on returns the querier for single statements. That is db itself, unless Inspect has seen a
 // session whose default is stricter than READ COMMITTED. At SERIALIZABLE even a relay's reads
-// can make a producer's commit fail.
+// can make a producer's commit fail. [store.setFormats] needs a transaction too.
 func (s *store) on(db dialect.DB) querier {
-	if s.strict.Load() {
-		return readCommitted{DB: db}
+	if s.strict.Load() || s.reformats.Load() {
+		return readCommitted{db, s.setFormats}
 	}
 	return db
 }

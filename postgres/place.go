@@ -172,7 +172,12 @@ func (s *store) confined(db dialect.DB) querier {
 	if s.tables.Schema != "" || s.direct.Load() {
 		return s.on(db)
 	}
-	return readCommitted{db, s.confine}
+	return readCommitted{db, func(ctx context.Context, tx *sql.Tx) error {
+		if err := s.setFormats(ctx, tx); err != nil {
+			return err
+		}
+		return s.confine(ctx, tx)
+	}}
 }
 
 // direct reports whether none of the table names resolves to a table of another outbox.

@@ -13,7 +13,8 @@
 //
 // Every statement is written for READ COMMITTED, and the engine's transactions ask for
 // it. Once Check has seen a stricter default, single statements get such a transaction
-// too. A relay calls Check when it starts.
+// too. So do they once Check has seen a bytea_output or DateStyle that the driver cannot read;
+// the transaction then sets both for itself. A relay calls Check when it starts.
 //
 // # Query plans
 //

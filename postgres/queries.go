@@ -1188,9 +1188,9 @@ FROM (
 const partitionsOf = `(
     SELECT format('%I.%I', n.nspname, c.relname) AS name,
         CASE WHEN b.text LIKE 'FOR VALUES FROM (MINVALUE)%' THEN '-infinity'
-             ELSE substring(b.text FROM 'FROM \(.([^)]+).\)')::timestamptz END AS lower,
+             ELSE substring(b.text FROM 'FROM [(].([^)]+).[)]')::timestamptz END AS lower,
         CASE WHEN b.text LIKE '%TO (MAXVALUE)' THEN 'infinity'
-             ELSE substring(b.text FROM 'TO \(.([^)]+).\)')::timestamptz END AS upper
+             ELSE substring(b.text FROM 'TO [(].([^)]+).[)]')::timestamptz END AS upper
     FROM pg_catalog.pg_inherits AS i
     JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid
     JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
@@ -1244,9 +1244,9 @@ SELECT current_setting('server_version_num')::int, current_setting('server_versi
     current_setting('server_encoding'), current_user::text, current_database()::text,
     pg_is_in_recovery(), current_setting('default_transaction_read_only') = 'on',
     current_setting('synchronous_commit') = 'off',
-    current_setting('default_transaction_isolation') IN ('repeatable read', 'serializable')`
-
-const echoSQL = `SELECT $1::text::uuid, ($2::bytea[])[1], timestamptz 'epoch'`
+    current_setting('default_transaction_isolation') IN ('repeatable read', 'serializable'),
+    current_setting('client_encoding'), current_setting('array_nulls', true) IS NOT DISTINCT FROM 'off',
+    current_setting('bytea_output') <> 'hex' OR current_setting('DateStyle') NOT LIKE 'ISO%'`
 
 // idleTimeoutSQL makes the server free a transaction's locks if a network failure cuts off the client.
 const idleTimeoutSQL = `SET LOCAL idle_in_transaction_session_timeout = '30s'`

@@ -28,6 +28,8 @@ type store struct {
 	loan   atomic.Pointer[loan]
 	// strict reports whether sessions default to a level above READ COMMITTED.
 	strict atomic.Bool
+	// reformats reports whether sessions write values in a format that the driver cannot read.
+	reformats atomic.Bool
 	// direct reports whether Inspect has found that no table name resolves to another outbox.
 	direct atomic.Bool
 	// summing is how many more calls of Ready will expect large rows and use the query that sums their sizes.

@@ -66,6 +66,9 @@ func (s *store) detect(ctx context.Context, on querier) (*variant, error) {
 
 // set runs a query that changes the settings of tx. On Citus it also runs it on the node that holds the tables.
 func (s *store) set(ctx context.Context, tx *sql.Tx, settings string) error {
+	if err := s.setFormats(ctx, tx); err != nil {
+		return err
+	}
 	if err := run(ctx, tx, settings); err != nil {
 		return err
 	}

@@ -72,7 +72,7 @@ func TestPartitions(t *testing.T) {
 		f.Is("done", f.Count(`SELECT count(*) FROM {done}`), 5)
 		f.Is("partitions", f.bounds(), []string{"begin to 1", "rest"})
 		// Several sessions with unusual time formats create the next days' partitions concurrently.
-		odd := f.Open(with(with(f.DSN, "timezone", "Asia/Kolkata"), "datestyle", "German"))
+		odd := f.Open(with(f.DSN, "timezone", "Asia/Kolkata", "datestyle", "German", "standard_conforming_strings", "off"))
 		enginetest.KeepAtOnce(&f.Fixture, p, odd, 4*day)
 		f.Is("partitions", f.bounds(), []string{"1 to 2", "2 to 3", "3 to 4", "begin to 1", "rest"})
 		enginetest.Keep(&f.Fixture, p, f.DB, 0, dialect.Partitions{Partitioned: true})

@@ -97,14 +97,16 @@ func TestDriversKeepText(t *testing.T) {
 	})
 }
 
-func TestDriverIsRefusedByName(t *testing.T) {
-	onEach(t, func(t *testing.T, f *storetest.Fixture) {
-		for option, value := range map[string]string{"bytea_output": "escape", "DateStyle": "German"} {
-			found, err := f.Store.Inspect(t.Context(), f.Open(dsns.With(f.DSN, option, value)+"#pgdriver"))
-			f.OK(err)
-			if !strings.Contains(fmt.Sprint(found.Problems), "pgdriver.Driver") {
-				t.Errorf("%s: Inspect found the problems %q, want one that names pgdriver.Driver", option, found.Problems)
-			}
+func TestFormatsOfValues(t *testing.T) {
+	enginetest.EachServer(t, "postgres", func(t *testing.T, server *containers.Server) {
+		for driver, options := range map[string][]string{
+			"pq":       {"bytea_output", "escape", "standard_conforming_strings", "off"},
+			"pgdriver": {"bytea_output", "escape", "DateStyle", "German"},
+		} {
+			t.Run(driver, func(t *testing.T) {
+				f := pgtest.New(t, server.DSN)
+				enginetest.Journey(f, f.Open(dsns.With(server.DSN, options...)+"#"+driver))
+			})
 		}
 	})
 }
