@@ -61,7 +61,7 @@ func StatementsOf(s dialect.Store, version int) []string { return s.(*store).sta
 
 // Findings returns what is wrong with a server and database of these properties.
 func Findings(version string, edition, compatibility, delayed int, updateability string) (found diagnose.Report) {
-	v := server{version, edition, compatibility, delayed, updateability}
+	v := server{version: version, edition: edition, compatibility: compatibility, delayed: delayed, updateability: updateability}
 	v.inspect(&found)
 	return found
 }

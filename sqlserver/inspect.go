@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
@@ -21,6 +22,7 @@ type server struct {
 	compatibility int
 	delayed       int // 2 is delayed_durability FORCED
 	updateability string
+	textSize      int // the session's TEXTSIZE; -1 and MaxInt32 mean no limit
 }
 
 // readOnly is the value of the Updateability property on a secondary replica.
@@ -80,6 +82,9 @@ func (v *server) inspect(found *diagnose.Report) {
 	if v.updateability == readOnly {
 		found.Problemf("%v", errSecondary)
 	}
+	if v.textSize > 0 && v.textSize < math.MaxInt32 {
+		found.Warnf("the session's TEXTSIZE is %d, so longer payloads and headers are read cut off: remove SET TEXTSIZE from the pool's sessions", v.textSize)
+	}
 	if v.delayed == 2 {
 		found.NotDurable("DELAYED_DURABILITY = FORCED", "set it to DISABLED or ALLOWED")
 	}
@@ -91,7 +96,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 	err := read(ctx, db, func(tx *sql.Tx) error {
 		var v server
 		var snapshots bool
-		listed, err := sqlstore.QueryRow(ctx, tx, []any{&v.version, &v.edition, &v.compatibility, &v.delayed, &snapshots, &v.updateability}, s.sql.server)
+		listed, err := sqlstore.QueryRow(ctx, tx, []any{&v.version, &v.edition, &v.compatibility, &v.delayed, &snapshots, &v.updateability, &v.textSize}, s.sql.server)
 		if err != nil || !listed {
 			return cmp.Or(err, errUnlisted)
 		}

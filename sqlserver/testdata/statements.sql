@@ -1470,7 +1470,7 @@ FROM (SELECT version, lanes, 0 AS step, 0x AS outbox_id FROM [a]]b[].[]]]]; -- '
 -- ids than DB_ID ("DB_ID", remarks).
 SELECT CAST(SERVERPROPERTY('ProductVersion') AS nvarchar(128)), CAST(SERVERPROPERTY('EngineEdition') AS int),
     d.compatibility_level, d.delayed_durability, CAST(d.is_read_committed_snapshot_on AS int),
-    CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128))
+    CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)), @@TEXTSIZE
 FROM sys.databases AS d
 WHERE d.name = DB_NAME()
 

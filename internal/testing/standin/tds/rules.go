@@ -56,6 +56,7 @@ var rules = []rule{
 		return "select " + m[1] + "(" + argumentName.ReplaceAllString(m[2]+" = "+m[3], "v_$1 =>") + ")"
 	}),
 	replace(`@@(PROCID|OPTIONS|TRANCOUNT)`, "sys.$1()"),
+	replace(`@@TEXTSIZE`, "2147483647"),
 	replace(`@@ROWCOUNT`, rowCount),
 	replace(`ERROR_NUMBER {}`, "sys.error_number(sqlstate)"),
 	replace(` COLLATE LATIN1_GENERAL_(BIN2|100_BIN2_UTF8)\b`, ""),
