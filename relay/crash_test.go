@@ -3,6 +3,8 @@ package relay_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -100,6 +103,57 @@ func TestCrashingMessageDiesAlone(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The log of each process has one line and one count for the harmless suspects. It names the killer when that returns.
+func TestLogCondensesSuspects(t *testing.T) {
+	listed(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, typed("before", 100)...)
+		killer := m.enqueue(t, o, typed("killer", 1)...)[0]
+		m.enqueue(t, o, typed("after", 100)...)
+		e := &events{}
+		live(t, m, o, &broker{}, relay.Config{MaxAttempts: 4, Observer: e})
+
+		// One log gets the suspects of all processes, so that the killer is never its first.
+		l, out := textLog(t)
+		l.Observe(relay.Suspected{Message: messageOfType("first")})
+		harmless := 0
+		for _, s := range list[relay.Suspected](e) {
+			l.Observe(s)
+			if s.ID != killer {
+				harmless++
+			}
+		}
+		var named []string
+		for line := range strings.Lines(out.String()) {
+			if strings.Contains(line, killer.String()) {
+				named = append(named, regexp.MustCompile(`attempt=\d+`).FindString(line))
+			}
+		}
+		l.Flush()
+		if got := strings.Join(named, " "); got != "attempt=2 attempt=3 attempt=4" {
+			t.Errorf("the log names the killer with %q, want each attempt after its first", got)
+		}
+		count := fmt.Sprintf("repeats=%d ", harmless+1)
+		if harmless < 20 || strings.Count(out.String(), "\n") != 5 || !strings.Contains(out.String(), count) {
+			t.Errorf("after %d harmless suspects, want at least 20, and 5 lines, one with %q:\n%s", harmless, count, out)
+		}
+	})
+}
+
+// Suspects that have failed before cannot flood the log either.
+func TestLogBoundsSuspectedRetries(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		l, out := textLog(t)
+		for i := range 120 {
+			m := messageOfType(fmt.Sprint(i))
+			m.Attempt = 2
+			l.Observe(relay.Suspected{Message: m})
+		}
+		if n := strings.Count(out.String(), "\n"); n != 10 {
+			t.Errorf("120 suspects got %d lines, want 10", n)
+		}
+	})
 }
 
 // A retry that ends its relay is found too, and so is a message that is held behind a retry.

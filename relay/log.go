@@ -39,6 +39,7 @@ type LogConfig struct {
 //
 // Each minute, up to 20 dead letters and 10 failed attempts get a line each. Half of those lines are kept for topics and types
 // that have had few in this hour. Five more are for outages with a new error, and for another type's panic.
+// Up to 10 [Suspected] messages get one too, if it is not their first attempt.
 //
 // Other repeats of a failure are logged at debug level. Once a minute, the latest repeat is logged at the failure's usual
 // level, with the number of repeats in the attribute "repeats". A Log is safe for concurrent use.
@@ -161,8 +162,11 @@ func (l *Log) Observe(e Event) {
 			"type", e.Type, "deadline", e.Deadline, "see", "outbox find "+e.ID.String()+l.flags)...)
 	case Controlled:
 		l.controlled(e)
-	case Suspected: // never condensed: this may be the process's last line
-		log(slog.LevelWarn, "message may have crashed a process, and is retried alone", append(l.message(e.Message), "type", e.Type)...)
+	case Suspected:
+		// Most suspects are harmless, and pass at their first attempt. The cause of a crash returns with a higher one.
+		own := e.Attempt > 1 && l.budget.suspects.take(messageCause(e.Message))
+		line := lineKind{slog.LevelWarn, "message may have crashed a process, and is retried alone", ""}
+		l.repeats.addLine(line, own, append(l.message(e.Message), "type", e.Type)...)
 	case Settled:
 		l.succeeded(true)
 		log(slog.LevelDebug, "settled", "lane", e.Lane, "published", e.Published, "held", e.Held, "failed", e.Failed,

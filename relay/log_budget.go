@@ -13,6 +13,7 @@ import (
 type logBudget struct {
 	dead, attempts logShare
 	faults         logShare // outages and panics
+	suspects       logShare
 }
 
 func newLogBudget() logBudget {
@@ -20,6 +21,7 @@ func newLogBudget() logBudget {
 		dead:     logShare{open: 10, reserved: 10, rareBelow: 3},
 		attempts: logShare{open: 5, reserved: 5, rareBelow: 1},
 		faults:   logShare{reserved: 5, rareBelow: 1},
+		suspects: logShare{open: 5, reserved: 5, rareBelow: 1},
 	}
 }
 
