@@ -21,6 +21,7 @@ func publishToRedis(ctx context.Context, box *outbox.Outbox) error {
 	}
 	publisher, err := redis.Connect(options, redis.Config{
 		Stream: func(topic string) string { return "shop:" + topic },
+		MaxLen: 1_000_000,
 	})
 	if err != nil {
 		return err

@@ -73,7 +73,7 @@ func (d *durable) findStream(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("find the stream of subject %q: %w", subject, err)
 		}
 		if len(streams) == before {
-			return "", fmt.Errorf("no stream takes subject %q: create one (nats stream add --subjects '%[1]s'), or add the subject to one", subject)
+			return "", fmt.Errorf("no stream takes subject %q: create one (nats stream add --subjects '%[1]s' %s), or add the subject to one", subject, ageFlag)
 		}
 	}
 	slices.Sort(streams)

@@ -49,6 +49,11 @@ const (
 	codeStreamOfflineReason   = 10194
 )
 
+// ageFlag is part of each command that an error suggests. Without an age, a stream keeps even acknowledged messages for ever.
+const ageFlag = "--max-age 168h"
+
+const ageRemedy = "set or lower the stream's maximum age (nats stream edit " + ageFlag + "), which also drops unread messages"
+
 // explain classifies an error and adds its remedy.
 func (p *Publisher) explain(err error, topic string, msg *nats.Msg) error {
 	failed := fmt.Errorf("nats publisher: topic %q: %w", topic, redact.URL(err))
@@ -112,8 +117,10 @@ func explainCode(api *jetstream.APIError, failed error, topic, stream string) er
 		if strings.HasSuffix(api.Description, " large") { // too large for the file store, so a retry cannot help
 			return relay.Permanent(fmt.Errorf("%w: store the payload elsewhere", failed))
 		}
-		return relay.Backpressure(fmt.Errorf("%w: check the stream's consumers, and the limits of the stream and the account", failed))
-	case codeClusterNotAvailable, codeClusterNotLeader, codeInsufficientResources, codeMemoryExceeded, codeStorageExceeded,
+		return relay.Backpressure(fmt.Errorf("%w: check the stream's consumers, raise the limits of the stream or the account, or %s", failed, ageRemedy))
+	case codeInsufficientResources, codeMemoryExceeded, codeStorageExceeded:
+		return relay.Unavailable(fmt.Errorf("%w: if the server's storage is full, give it more, or %s", failed, ageRemedy))
+	case codeClusterNotAvailable, codeClusterNotLeader,
 		codeStreamOffline, codeStreamOfflineReason, jetstream.JSErrCodeJetStreamNotEnabled, jetstream.JSErrCodeJetStreamNotEnabledForAccount:
 		return relay.Unavailable(failed)
 	default:

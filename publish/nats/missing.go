@@ -32,7 +32,7 @@ func (p *Publisher) whyNoStream(ctx context.Context, topic, subject string) erro
 	case ctx.Err() != nil:
 		return p.ended(ctx, topic)
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return p.missing.Missing(subject, fmt.Errorf("nats publisher: topic %q: no stream takes subject %q: create one (nats stream add --subjects '%s'), or add the subject to one, then requeue any dead messages", topic, subject, subject))
+		return p.missing.Missing(subject, fmt.Errorf("nats publisher: topic %q: no stream takes subject %q: create one (nats stream add --subjects '%s' %s), or add the subject to one, then requeue any dead messages", topic, subject, subject, ageFlag))
 	case isDisabled(err):
 		return disabled(err)
 	}

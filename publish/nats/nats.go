@@ -14,7 +14,8 @@
 // The subject is the topic, mapped by Config.Subject. An invalid subject fails the message
 // permanently. Operators create the streams. If no stream covers a subject, the subject's messages
 // wait for Config.MissingGrace and then fail permanently. An unreachable server or a stream without
-// a leader is [relay.Unavailable]. A full stream or account is [relay.Backpressure].
+// a leader is [relay.Unavailable], and so is a server whose storage is full. A full stream or account is [relay.Backpressure].
+// With limits retention, a stream keeps acknowledged messages, so give it a maximum age. This package never alters a stream.
 //
 // If the account maps subjects, set Config.Stream. Without it, a stream that is down
 // looks like a missing one. A stream in another account looks missing even then, so raise
@@ -32,7 +33,7 @@
 //     window, two minutes by default. That counts as success. A replay has a new deduplication
 //     id, so it gets through. Retries after the window are stored again; the consumer's inbox
 //     removes them.
-//   - A stream limit with the discard policy old can delete unread messages.
+//   - A maximum age, or a stream limit with the discard policy old, can delete unread messages.
 //   - A stream without acknowledgements (no_ack) never accepts anything here.
 //   - A stream with interest retention acknowledges and drops a message that no
 //     consumer's filter matches. [Publisher.Probe] warns if it has no consumer at all.

@@ -134,7 +134,7 @@ func (d *durable) load(ctx context.Context, request map[string]any) (*message, e
 	case errors.Is(err, jetstream.ErrMsgNotFound):
 		return nil, nil //nolint:nilnil // no message is no error
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil, fmt.Errorf("there is no stream %q: create it (nats stream add %[1]s), or correct the name", d.Stream)
+		return nil, fmt.Errorf("there is no stream %q: create it (nats stream add %[1]s %s), or correct the name", d.Stream, ageFlag)
 	case err != nil:
 		return nil, fmt.Errorf("read stream %q: %w", d.Stream, err)
 	}

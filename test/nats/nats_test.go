@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"reflect"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -127,6 +129,56 @@ func says(err error, text string) error {
 		return nil
 	}
 	return errors.Join(fmt.Errorf("want an error with %q", text), err)
+}
+
+// Whichever limit a stream has reached, the error names a remedy that works, and costs no attempt.
+func TestFullStreamNamesTheRemedy(t *testing.T) {
+	for name, c := range map[string]struct {
+		server   natstest.Config
+		maxBytes int64
+	}{
+		"stream":  {maxBytes: 1 << 20},
+		"account": {server: natstest.Config{Limits: "max_file: 1MB"}},
+		"server":  {server: natstest.Config{Storage: "1MB"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server := natstest.New(t, c.server)
+			js := natstest.Connect(t, server.Address)
+			config := jetstream.StreamConfig{MaxBytes: c.maxBytes, Discard: jetstream.DiscardNew}
+			topic := stream(t, js, config)
+			p := dial(t, server, nats.Config{})
+			send := func(ctx context.Context) error {
+				m := message(topic)
+				m.Payload = make([]byte, 100_000)
+				return p.Publish(ctx, []relay.Message{m})[0]
+			}
+			var err error
+			await.True(t, "a refusal", func() bool {
+				err = send(t.Context())
+				return err != nil
+			})
+			if !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "--max-age") {
+				t.Fatalf("got %v, want an error that costs no attempt and names --max-age", err)
+			}
+			config.Name = streamOf(topic)
+			config.Subjects = []string{topic}
+			config.MaxAge = 100 * time.Millisecond
+			if _, err := js.UpdateStream(t.Context(), config); err != nil {
+				t.Fatal(err)
+			}
+			await.NoError(t, "room in the stream", send)
+		})
+	}
+}
+
+func TestManualsStreamHasAnAge(t *testing.T) {
+	page, err := os.ReadFile("../../docs/deliver/brokers/nats.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if command := regexp.MustCompile(`nats stream add .*`).FindString(string(page)); !strings.Contains(command, "--max-age") {
+		t.Errorf("the stream of %q would fill the server's storage", command)
+	}
 }
 
 // TestRefusals covers refusals caused by the server's configuration.

@@ -347,10 +347,10 @@ func TestSourceRefuses(t *testing.T) {
 		})
 	}
 	for remedy, c := range map[string]nats.SourceConfig{
-		"nats stream add NONE":       {Stream: "NONE"},
-		"nats stream add --subjects": {Subjects: []string{"TestSourceRefuses_push.a", "typo"}},
-		"run a source for each":      {Subjects: []string{"*.a"}},
-		"check the domain":           {Stream: "NONE", Domain: "typo"},
+		"nats stream add NONE --max-age":              {Stream: "NONE"},
+		"nats stream add --subjects 'typo' --max-age": {Subjects: []string{"TestSourceRefuses_push.a", "typo"}},
+		"run a source for each":                       {Subjects: []string{"*.a"}},
+		"check the domain":                            {Stream: "NONE", Domain: "typo"},
 	} {
 		s := &shop{Sink: &numbered.Sink{TB: t}, t: t, servers: b.Address}
 		stop := s.Run(s.source(c))

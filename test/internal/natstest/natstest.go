@@ -2,6 +2,7 @@
 package natstest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,8 @@ type Config struct {
 	// Users, Account and Limits add users, settings and JetStream limits to the account, in the
 	// server's configuration language.
 	Users, Account, Limits string
+	// Storage limits the server's files, as in "1MB". Default: 4GB.
+	Storage string
 	// Domain is the JetStream domain.
 	Domain string
 	// Options adds settings to the server, in the same language.
@@ -91,7 +94,7 @@ func (s *Server) configure() error {
 	text := fmt.Sprintf("listen: %q\n%s\n", s.Address, s.Options)
 	account := fmt.Sprintf("users: [{user: %s, password: %s}\n%s]\n%s\n", User, Password, s.Users, s.Account)
 	if !s.NoStreams {
-		text += fmt.Sprintf("jetstream {store_dir: %q, max_mem: 64MB, max_file: 4GB, domain: %q}\n", s.folder, s.Domain)
+		text += fmt.Sprintf("jetstream {store_dir: %q, max_mem: 64MB, max_file: %s, domain: %q}\n", s.folder, cmp.Or(s.Storage, "4GB"), s.Domain)
 		account += "jetstream {" + s.Limits + "}\n"
 	}
 	if s.ClusterPort != 0 {

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -74,6 +75,7 @@ func (d *demoNATS) Make(ctx context.Context, name string) (string, error) {
 	}
 	d.stream, err = d.js.CreateStream(ctx, jetstream.StreamConfig{
 		Name: name, Subjects: []string{name + ".>"}, Storage: jetstream.FileStorage, Description: "a run of outbox demo: delete it if that is over",
+		MaxAge: 7 * 24 * time.Hour,
 	})
 	if err != nil {
 		return "", fmt.Errorf("create the NATS stream %s: %w", name, err)
