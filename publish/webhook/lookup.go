@@ -28,6 +28,8 @@ type Endpoint struct {
 // If lookup returns [ErrGone], the message is dead at once. Any other error, or an invalid secret, is [relay.Backpressure]:
 // the topic waits, and loses no attempts. Errors are logged and stored, so they must hold no URL or secret.
 //
+// A 429 concerns only its URL, however many URLs of the host give one, and never costs an attempt.
+//
 // A topic may move to another host, but lookup must not alternate between hosts. The relay looks nothing up while a topic
 // waits, so a Retry-After counts for an hour at most. A changed URL still waits until the old one's pause or Retry-After ends.
 func NewLookup(lookup func(ctx context.Context, topic string) (Endpoint, error), cfg Config) (Hosts, error) {
@@ -41,6 +43,7 @@ func NewLookup(lookup func(ctx context.Context, topic string) (Endpoint, error),
 	p.directory = &directory{lookup: lookup, keepFor: max(time.Hour, cfg.GonePause)}
 	p.endpoint = p.directory.last
 	p.urls.longestDelay = time.Hour
+	p.urls.free429 = true
 	return Hosts{p}, nil
 }
 
@@ -56,7 +59,21 @@ func (p *Publisher) find(ctx context.Context, topic string) (target, error) {
 		return p.directory.find(ctx, topic)
 	}
 	u, err := p.endpoint(topic)
-	return target{url: u}, relay.Permanent(err)
+	if err != nil {
+		return target{}, relay.Permanent(err)
+	}
+	if p.url == nil && !p.locate(ctx, topic, u) { // the topic has moved to a host with other controls
+		return target{}, passthrough.ErrRecalled
+	}
+	return target{url: u}, nil
+}
+
+// locate shows the relay the URL that the function of [NewHosts] has returned. It reports whether the relay has applied
+// that host's controls. Calling the function again might give another URL.
+func (p *Publisher) locate(ctx context.Context, topic string, u *url.URL) bool {
+	p.locating.Store(topic, u)
+	defer p.locating.CompareAndDelete(topic, u)
+	return passthrough.Locate(ctx)
 }
 
 // A directory looks endpoints up. It remembers their URLs for Destination and Resume, which cannot wait for a lookup.

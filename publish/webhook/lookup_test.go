@@ -2,23 +2,17 @@ package webhook_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/google/uuid"
-
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
-	"github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -50,100 +44,6 @@ func failingBetween(from, to time.Duration) lookup {
 	}
 }
 
-// A service is a relay with a lookup, in virtual time and without a network. A path
-// that is a number answers with that status, and a Retry-After of a day.
-type service struct {
-	t        *testing.T
-	box      *outbox.Outbox
-	operator *outbox.Operator
-	hooks    webhook.Hosts
-
-	mu       sync.Mutex
-	requests map[string]int  // by host and path
-	open     map[string]bool // the destinations' breakers
-}
-
-func startService(t *testing.T, f lookup) *service {
-	t.Helper()
-	store := memory.New(2)
-	store.Controlled = true
-	box, err := outbox.New(new(sql.DB), store, outbox.Config{Lanes: 2})
-	succeed(t, err)
-	s := &service{t: t, box: box, requests: map[string]int{}, open: map[string]bool{}}
-	s.operator, err = box.As("ada", "")
-	succeed(t, err)
-	s.hooks = openLookup(t, f, webhook.Config{Transport: s, GonePause: time.Hour})
-	wrapped := relay.Wrap(s.hooks, func(ctx context.Context, ms []relay.Message, next relay.Publisher) []error {
-		return next.Publish(ctx, ms)
-	})
-	r, err := relay.New(box, wrapped, relay.Config{MaxAttempts: 1, Observer: s})
-	succeed(t, err)
-	var running sync.WaitGroup
-	running.Go(func() { _ = r.Run(t.Context()) })
-	t.Cleanup(running.Wait)
-	return s
-}
-
-func (s *service) RoundTrip(r *http.Request) (*http.Response, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.requests[r.URL.Host+r.URL.Path]++
-	status := http.StatusOK
-	_, _ = fmt.Sscanf(r.URL.Path, "/%d", &status)
-	answer := &http.Response{StatusCode: status, Header: http.Header{"Retry-After": {"86400"}}, Body: http.NoBody}
-	return answer, nil
-}
-
-func (s *service) Observe(e relay.Event) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch e := e.(type) {
-	case relay.Died:
-		s.t.Errorf("a message has lost its attempt: %v", e.Err)
-	case relay.Failed:
-		secretFree(s.t, e.Err)
-	case relay.BreakerOpened:
-		s.open[e.Destination] = true
-	case relay.BreakerClosed:
-		s.open[e.Destination] = false
-	}
-}
-
-// send enqueues n messages for each topic, and lets a minute pass.
-func (s *service) send(n int, topics ...string) {
-	s.t.Helper()
-	time.Sleep(5 * time.Second) // the relay learns the controls
-	for _, topic := range topics {
-		for range n {
-			_, err := s.box.Enqueue(s.t.Context(), new(sql.Tx), outbox.Message{Topic: topic, Type: "t", Key: uuid.NewString()})
-			succeed(s.t, err)
-		}
-	}
-	time.Sleep(55 * time.Second)
-}
-
-func (s *service) count(address string) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.requests[address]
-}
-
-func (s *service) want(address string, requests int) {
-	s.t.Helper()
-	if got := s.count(address); got != requests {
-		s.t.Errorf("%s got %d requests, want %d", address, got, requests)
-	}
-}
-
-func (s *service) wantBreaker(host string, open bool) {
-	s.t.Helper()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.open[host] != open {
-		s.t.Errorf("the breakers are %v, want %s open = %v", s.open, host, open)
-	}
-}
-
 func TestFailingLookupDelaysOnlyItsTopic(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var repaired atomic.Bool
@@ -171,40 +71,8 @@ func TestFailingLookupDelaysOnlyItsTopic(t *testing.T) {
 	})
 }
 
-func TestLookupObeysTheControlsOfItsHost(t *testing.T) {
-	for _, outage := range []time.Duration{0, 10 * time.Second} {
-		bubble.Test(t, func(t *testing.T) {
-			s := startService(t, failingBetween(0, outage))
-			succeed(t, s.operator.Pause(t.Context(), outbox.Scope{Destination: "paused.test"}, 2*time.Minute))
-			succeed(t, s.operator.Pace(t.Context(), outbox.Scope{Destination: "paced.test"}, 1))
-			s.send(100, "paused.test/", "paced.test/", "free.test/")
-			s.want("paused.test/", 0)
-			s.want("free.test/", 100)
-			if n := s.count("paced.test/"); n > 60 {
-				t.Errorf("%d requests in a minute, want at most one a second", n)
-			}
-			time.Sleep(3 * time.Minute)
-			s.want("paused.test/", 100)
-			s.want("paced.test/", 100)
-		})
-	}
-}
-
-func TestTopicMovesToAPausedHost(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		var address atomic.Value
-		address.Store("free.test/")
-		s := startService(t, func(ctx context.Context, _ string) (webhook.Endpoint, error) {
-			return byName(ctx, address.Load().(string))
-		})
-		succeed(t, s.operator.Pause(t.Context(), outbox.Scope{Destination: "paused.test", Type: "t"}, 150*time.Second))
-		s.send(5, "acme")
-		address.Store("paused.test/")
-		s.send(5, "acme")
-		s.want("paused.test/", 0)
-		time.Sleep(time.Minute)
-		s.want("paused.test/", 5)
-	})
+func TestControlsHoldAfterAFailedLookup(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) { obeysItsHostsControls(t, startService(t, failingBetween(0, 10*time.Second))) })
 }
 
 func TestOldURLDelaysANewOneForAnHourAtMost(t *testing.T) {
@@ -237,7 +105,7 @@ func (o overtaken) Locate() bool { o.other(); return true }
 func TestOvertakenLookupIsRecalled(t *testing.T) {
 	address := "old.test"
 	p := openLookup(t, func(ctx context.Context, _ string) (webhook.Endpoint, error) { return byName(ctx, address) },
-		webhook.Config{Transport: &service{requests: map[string]int{}}})
+		webhook.Config{Transport: roundTrip(byPath)})
 	permit := overtaken{passthrough.PermitOf(t.Context()), func() {
 		address = "new.test"
 		succeed(t, publishOne(t, p))

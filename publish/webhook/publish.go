@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -46,11 +45,11 @@ type call struct {
 
 // publish posts a message when its host has a free slot.
 func (c *call) publish(ctx context.Context, to target, m *relay.Message) error {
-	host := strings.ToLower(to.url.Host)
+	host := hostOf(to.url)
 	if err := c.away[host]; err != nil {
 		return err
 	}
-	if err := c.p.urls.check(to.url); err != nil {
+	if err := c.p.urls.check(m.Topic, to.url); err != nil {
 		return err // fail before taking a slot from the host's other endpoints
 	}
 	err := context.Cause(ctx)
@@ -74,7 +73,7 @@ func (p *Publisher) post(ctx context.Context, to target, m *relay.Message) error
 	if p.closed.Load() {
 		return relay.Unavailable(waves.ErrClosed)
 	}
-	if err := p.urls.check(to.url); err != nil {
+	if err := p.urls.check(m.Topic, to.url); err != nil {
 		return err // the URL was paused while this message waited for a slot
 	}
 	permit := passthrough.PermitOf(ctx)
@@ -125,7 +124,7 @@ func (p *Publisher) post(ctx context.Context, to target, m *relay.Message) error
 		return err // the outcome is unknown
 	}
 	drain(answer, cancel)
-	return p.urls.record(to.url, answer)
+	return p.urls.record(m.Topic, to.url, answer)
 }
 
 // abort keeps a request from being written to its connection. HTTP/2 checks the context first, and

@@ -23,10 +23,12 @@ type urls struct {
 	gonePause    time.Duration
 	longestDelay time.Duration // that a Retry-After can cause
 	single       bool          // the publisher has only one URL, so its answers concern the whole host
+	free429      bool          // a 429 never costs an attempt, and never makes its host rest
 
 	gone     memo[struct{}]  // paused by a 410
 	limited  memo[struct{}]  // paused by a 429
 	episodes memo[time.Time] // when a series of ambiguous answers began
+	quotas   quotas
 }
 
 // localError is a failure that says nothing about the host's other URLs.
@@ -42,8 +44,8 @@ func mayBeOverload(err error) bool {
 	return ok && errors.Is(answer.error, statusError(http.StatusTooManyRequests))
 }
 
-// check returns an error if u is paused.
-func (s *urls) check(u *url.URL) error {
+// check returns an error if u, the URL of a topic, is paused.
+func (s *urls) check(topic string, u *url.URL) error {
 	key := u.String()
 	if pause, ok := s.gone.get(key); ok {
 		return goneUntil(pause.until)
@@ -51,35 +53,56 @@ func (s *urls) check(u *url.URL) error {
 	if pause, ok := s.limited.get(key); ok {
 		return localError{delayed(time.Until(pause.until))}
 	}
+	if wait := s.quotas.wait(topic, u); wait > 0 {
+		return localError{delayed(wait)}
+	}
 	return nil
 }
 
-// record notes an answer of u, and returns the message's result.
-func (s *urls) record(u *url.URL, answer *http.Response) error {
+// record notes an answer of u, the URL of a topic, and returns the message's result.
+func (s *urls) record(topic string, u *url.URL, answer *http.Response) error {
 	err := verdict(answer, s.longestDelay)
-	switch status := answer.StatusCode; {
+	status := answer.StatusCode
+	tooMany := status == http.StatusTooManyRequests
+	if tooMany && !s.single && relay.AskedDelay(err) > 0 {
+		return s.limit(topic, u, err)
+	}
+	s.quotas.forget(u)
+	switch {
 	case status < 300, status >= 500:
 		return err
 	case status == http.StatusGone && s.gonePause > 0:
 		s.gone.keep(u.String(), struct{}{}, s.gonePause)
 		return goneUntil(time.Now().Add(s.gonePause))
 	case s.single:
-		return s.judge(u, err)
-	case status != http.StatusTooManyRequests:
-		return localError{s.judge(u, err)}
+		return s.judge("", err)
+	case tooMany && s.free429:
+		return localError{err}
 	default:
-		s.limited.keep(u.String(), struct{}{}, relay.AskedDelay(err))
-		return localError{relay.Backpressure(err)} // the relay then delays only this topic
+		// A signed query may differ at each attempt. The topic tells apart the URLs that differ only in their query.
+		return localError{s.judge(u.Host+u.Path+" "+topic, err)}
 	}
 }
 
-// judge turns an ambiguous answer into an ordinary failure once the URL's episode has lasted ambiguousFor.
-func (s *urls) judge(u *url.URL, err error) error {
+// limit pauses a URL whose answer, err, has asked for a delay.
+func (s *urls) limit(topic string, u *url.URL, err error) error {
+	asked := relay.AskedDelay(err)
+	_, known := s.limited.get(u.String()) // a concurrent request has had the same answer
+	s.limited.keep(u.String(), struct{}{}, asked)
+	if !known && !s.free429 {
+		if rest := s.quotas.ask(topic, u, asked); rest > 0 {
+			return relay.RetryAfter(fmt.Errorf("%w, as did other urls before it, so the host rests for %v", err, rest), rest)
+		}
+	}
+	return localError{relay.Backpressure(err)} // the relay then delays only this topic
+}
+
+// judge turns an ambiguous answer into an ordinary failure once the episode that key names has lasted ambiguousFor.
+func (s *urls) judge(key string, err error) error {
 	answer, ok := errors.AsType[ambiguousError](err)
 	if !ok {
 		return err
 	}
-	key := u.Host + u.Path // a signed query may differ at each attempt, and the episode would never last
 	began := time.Now()
 	if episode, ok := s.episodes.get(key); ok {
 		began = episode.value

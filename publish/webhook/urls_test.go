@@ -75,14 +75,14 @@ func TestRetryAfterOfTheOnlyURLPausesAllTopics(t *testing.T) {
 }
 
 func TestRefusalsCostOtherURLsNothing(t *testing.T) {
-	for status, counts := range map[int]bool{302: true, 401: true, 404: true, 429: false} {
+	for _, status := range []int{302, 401, 404, 429} {
 		bubble.Test(t, func(t *testing.T) {
 			p, _ := refusingHost(t, status, "")
 			publishTo(t, p, "bad")
 			time.Sleep(time.Minute)
 			errs := publishTo(t, p, "bad", "bad2", "good")
-			if costsAttempt(errs[0]) != counts {
-				t.Errorf("status %d after a minute: got %v, want a failed attempt = %v", status, errs[0], counts)
+			if !costsAttempt(errs[0]) {
+				t.Errorf("status %d after a minute: got %v, want a failed attempt", status, errs[0])
 			}
 			if !relay.IsUnavailable(errs[1]) || relay.IsBackpressure(errs[1]) != (status == 429) || errs[2] != nil {
 				t.Errorf("status %d: the other URLs got %v, want an outage, or backpressure for a 429, and nil", status, errs[1:])

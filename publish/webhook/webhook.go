@@ -38,8 +38,9 @@
 //
 // A response's body is never logged or stored.
 //
-// With [Hosts], a 3xx or 4xx answer concerns only its URL, so the host's other URLs go on. A 429 is
-// [relay.Backpressure], and never costs an attempt. Without Retry-After, it also lowers the host's concurrency.
+// With [Hosts], a 3xx or 4xx answer concerns only its URL, so the host's other URLs go on, and each topic has its
+// own 30 seconds. A 429 with Retry-After is [relay.Backpressure], and pauses that URL. Without Retry-After, it lowers the
+// host's concurrency. [NewHosts] and [NewLookup] each have a further rule for 429.
 //
 // # Allowed addresses
 //
@@ -77,6 +78,7 @@ package webhook
 //	lookup.go   finding a topic's endpoint
 //	answer.go   what an HTTP status means
 //	urls.go     what an answer does to later messages
+//	quota.go    when a host's URLs seem to share a quota
 //	source.go   receiving
 
 import (
@@ -90,6 +92,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -165,6 +168,7 @@ type Publisher struct {
 	endpoint  func(topic string) (*url.URL, error)
 	url       *url.URL   // nil if it depends on the topic
 	directory *directory // nil without NewLookup
+	locating  sync.Map   // by topic, the *url.URL of a running call of locate
 	own       *transport // nil with Config.Transport
 	closed    atomic.Bool
 }
@@ -205,6 +209,9 @@ func New(endpoint string, cfg Config) (*Publisher, error) {
 // NewHosts returns a publisher that posts each message to endpoint(topic), a URL as for [New].
 // An empty or invalid URL fails the message permanently. The function is called concurrently,
 // at each attempt. The relay's loop calls it too, so use [NewLookup] if it can wait or fail.
+//
+// If three URLs of a host in a row answer 429 with Retry-After, they may share a quota. The whole host
+// then rests for that long, but for 30 seconds at most. After that, its other URLs go first.
 func NewHosts(endpoint func(topic string) string, cfg Config) (Hosts, error) {
 	p, err := newPublisher(cfg)
 	if err != nil {
@@ -223,12 +230,17 @@ func NewHosts(endpoint func(topic string) string, cfg Config) (Hosts, error) {
 // Destination returns the host of the topic's endpoint, or "" if there is none. With [NewLookup], it is the
 // host that a recent attempt has found.
 func (h Hosts) Destination(topic string) string {
+	if u, ok := h.locating.Load(topic); ok {
+		return hostOf(u.(*url.URL))
+	}
 	u, err := h.endpoint(topic)
 	if err != nil {
 		return ""
 	}
-	return strings.ToLower(u.Host)
+	return hostOf(u)
 }
+
+func hostOf(u *url.URL) string { return strings.ToLower(u.Host) }
 
 func parse(endpoint string) (*url.URL, error) {
 	u, err := url.Parse(secret.Trim(endpoint))

@@ -1,0 +1,149 @@
+package webhook_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/publish/webhook"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// limiting answers 429 for the paths that begin with "/limited", while those are limited. An answer takes 50 ms.
+func limiting(retryAfter string, lifted *atomic.Bool) roundTrip {
+	return func(r *http.Request) (*http.Response, error) {
+		status := http.StatusOK
+		if strings.HasPrefix(r.URL.Path, "/limited") && (lifted == nil || !lifted.Load()) {
+			status = http.StatusTooManyRequests
+		}
+		return answerAfter(r, 50*time.Millisecond, status, http.Header{"Retry-After": {retryAfter}})
+	}
+}
+
+// numbered returns n topics that begin with prefix.
+func numbered(prefix string, n int) (topics []string) {
+	for i := range n {
+		topics = append(topics, fmt.Sprint(prefix, i))
+	}
+	return topics
+}
+
+// byQuery gives each topic a URL that differs only in its query.
+func byQuery(_ context.Context, topic string) (webhook.Endpoint, error) {
+	return webhook.Endpoint{URL: "http://a.test/limited?customer=" + topic}, nil
+}
+
+// signedAnew is like byName, but each URL differs from all earlier ones.
+func signedAnew() lookup {
+	var nonce atomic.Int64
+	return func(_ context.Context, topic string) (webhook.Endpoint, error) {
+		return webhook.Endpoint{URL: fmt.Sprint("http://", topic, "?nonce=", nonce.Add(1))}, nil
+	}
+}
+
+func TestHostRestsWhenItsQuotaIsUsedUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		find       lookup
+		retryAfter string
+		rests      int // in five minutes
+	}{
+		"long delay":  {byName, "600", 10},
+		"short delay": {byName, "5", 60},
+		"by query":    {byQuery, "600", 10},
+		"signed":      {signedAnew(), "600", 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				var lifted atomic.Bool
+				s := startWith(t, openFunc, c.find, limiting(c.retryAfter, &lifted))
+				s.send(1, append(numbered("a.test/limited", 200), "b.test/")...)
+				time.Sleep(4 * time.Minute)
+				refused := s.count("a.test")
+				if most := c.rests * (4 + 3); refused > most { // four slots, and those that the first answers free
+					t.Errorf("the host got %d requests, want at most %d", refused, most)
+				}
+				lifted.Store(true)
+				time.Sleep(11 * time.Minute)
+				if got := s.count("a.test") + s.count("b.test") - refused; got != 201 {
+					t.Errorf("%d messages arrived, want 201", got)
+				}
+			})
+		})
+	}
+}
+
+func TestFewLimitedURLsDelayNobody(t *testing.T) {
+	oneURL := func(ctx context.Context, topic string) (webhook.Endpoint, error) {
+		return byName(ctx, strings.TrimRight(topic, "0123456789"))
+	}
+	for name, c := range map[string]struct {
+		open   constructor
+		find   lookup
+		topics int
+	}{
+		"two URLs":              {openFunc, byName, 2},
+		"one URL, many topics":  {openFunc, oneURL, 9},
+		"one URL, signed anew":  {openFunc, signedAnew(), 1},
+		"many URLs of a lookup": {openLookup, byName, 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				s := startWith(t, c.open, c.find, limiting("20", nil))
+				s.send(6, numbered("a.test/limited", c.topics)...)
+				for i := range 5 {
+					time.Sleep(67 * time.Second) // several refusals in a row
+					s.enqueue(outbox.Message{Topic: "a.test/healthy"})
+					time.Sleep(2 * time.Second)
+					s.want("a.test/healthy", i+1)
+				}
+			})
+		})
+	}
+}
+
+// The limited URLs have the older messages, and their delays end with each rest.
+func TestRestsStarveNoURL(t *testing.T) {
+	for _, limited := range []int{3, 12} {
+		bubble.Test(t, func(t *testing.T) {
+			s := startWith(t, openFunc, byName, limiting("30", nil))
+			s.send(6, numbered("a.test/limited", limited)...)
+			for i := range 5 {
+				time.Sleep(67 * time.Second)
+				s.enqueue(outbox.Message{Topic: "a.test/healthy"})
+				time.Sleep(time.Duration(limited/3)*30*time.Second + 2*time.Second)
+				s.want("a.test/healthy", i+1)
+			}
+		})
+	}
+}
+
+func TestLasting429(t *testing.T) {
+	for name, c := range map[string]struct {
+		open constructor
+		dead int
+	}{"NewHosts": {openFunc, 1}, "NewLookup": {openLookup, 0}} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				var lifted atomic.Bool
+				s := newService(t, limiting("", &lifted))
+				s.mayDie = true
+				s.run(c.open(t, byQuery, webhook.Config{Transport: s}), relay.Config{})
+				s.send(1, "over its quota")
+				time.Sleep(time.Minute)
+				s.enqueue(outbox.Message{Topic: "briefly limited"})
+				time.Sleep(10 * time.Second)
+				lifted.Store(true)
+				time.Sleep(time.Minute)
+				if dead := s.deaths(); len(dead) != c.dead {
+					t.Errorf("the dead letters' errors are %v, want %d", dead, c.dead)
+				}
+			})
+		})
+	}
+}
