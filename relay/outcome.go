@@ -98,13 +98,22 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 		d.park(h, it, err, wait)
 	case timeout:
 		f.Fail(true)
-		d.spendAttempt(h, it, fmt.Errorf("the handler took longer than its timeout, %v: %w", d.cfg.rules(f.Class).Timeout, err))
+		d.spendAttempt(h, it, d.tooSlow(f.Class, err))
 	default:
 		f.Fail(false)
 		f.Class.Answered(d.now)
 		d.spendAttempt(h, it, err)
 	}
 	d.turns.noteIfFailing(h, f.Class, it.Delay)
+}
+
+// tooSlow explains a timeout that costs an attempt.
+func (d *driver) tooSlow(c *class.Class, err error) error {
+	what := "publish"
+	if c.IsHandler() || c.Name != "" {
+		what = "handler"
+	}
+	return fmt.Errorf("the %s took longer than its timeout, %v: %w", what, d.cfg.rules(c).Timeout, err)
 }
 
 // failedBefore reports whether a message was parked because a try of its own had failed.

@@ -22,6 +22,7 @@ type permit struct {
 	rules    []control.Rule // those in force when the call began
 	changes  int64          // controls.changes when the call began
 	earliest time.Time      // the call's first deadline, or zero
+	retry    bool
 
 	mu          sync.Mutex
 	unused      int            // a wrapper may send a message several times, but each message counts once
@@ -32,6 +33,7 @@ type permit struct {
 
 func (r *Relay) newPermit(g *gate.Gate, items []*window.Item) *permit {
 	p := &permit{relay: r, gate: g, items: items, rules: r.gates.Rules(), changes: r.controls.changes.Load(), unused: len(items)}
+	p.retry = items[0].Parked()
 	for _, it := range items {
 		end := deadline(it)
 		if p.earliest.IsZero() || !end.IsZero() && end.Before(p.earliest) {
@@ -72,6 +74,9 @@ func (p *permit) current(deadline time.Time) bool {
 	expired := clock.passed(p.earliest) && clock.passed(deadline)
 	return p.relay.controls.changes.Load() == p.changes && !expired
 }
+
+// IsRetry serves [passthrough.IsRetry].
+func (p *permit) IsRetry() bool { return p.retry }
 
 // Locate serves [passthrough.Locate].
 //

@@ -64,6 +64,21 @@ func TestRelayToWebhook(t *testing.T) {
 	}
 }
 
+func TestWebhookCountsTimeouts(t *testing.T) {
+	endpoint := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.ReadAll(r.Body)
+		<-r.Context().Done()
+	}))
+	defer endpoint.Close()
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a")
+	r := s.Run(nil, "relay", "--publish", endpoint.URL+"#allow=127.0.0.1&count_timeouts=true",
+		"--publish-timeout", "100ms", "--max-attempts", "1", "--until-empty", "--timeout", "1m")
+	if s.Status("dead") != 1 {
+		t.Errorf("the relay ended with %v, want a dead letter", r)
+	}
+}
+
 // A webhook that fails every request makes the outbox unhealthy, although no retry is overdue.
 func TestFailingWebhookIsUnhealthy(t *testing.T) {
 	for _, status := range []int{http.StatusInternalServerError, http.StatusUnauthorized} {

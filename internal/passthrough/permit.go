@@ -40,6 +40,12 @@ func Locate(ctx context.Context) bool {
 	return !ok || p.Locate()
 }
 
+// IsRetry reports whether the call's messages have been parked before.
+func IsRetry(ctx context.Context) bool {
+	p, ok := PermitOf(ctx).(interface{ IsRetry() bool })
+	return ok && p.IsRetry()
+}
+
 type unlimited struct{}
 
 func (unlimited) Valid(time.Time) bool { return true }

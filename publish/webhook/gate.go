@@ -66,10 +66,10 @@ func (g *gate) idle() bool {
 }
 
 // pass calls request when a slot is free, and reports whether it had to wait.
-func (g *gate) pass(ctx context.Context, topic string, request func() error) (waited bool, err error) {
+func (g *gate) pass(ctx context.Context, name flowName, request func() error) (waited bool, err error) {
 	var t *ticket
 	g.with(func() {
-		t = g.queue.join(relay.FromContext(ctx), topic)
+		t = g.queue.join(name)
 		waited = !t.admitted
 	})
 	defer g.with(func() { g.queue.leave(t) })

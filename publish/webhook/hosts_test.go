@@ -77,13 +77,14 @@ func TestTopicMovesToAPacedHost(t *testing.T) {
 func TestTopicMovesToAHostWithATTL(t *testing.T) {
 	afterAMove(t, func(o *outbox.Operator, host outbox.Scope) error {
 		return o.Expire(context.Background(), host, time.Minute)
-	}, func(t *testing.T, s *service) {
-		succeed(t, s.operator.Pause(t.Context(), outbox.Scope{Topic: "acme"}, 2*time.Minute))
+	}, func(_ *testing.T, s *service) {
+		s.down.Store(true)
 		s.send(5, "acme")
-		time.Sleep(2 * time.Minute)
-		s.want("new.test/", 0)
-		s.send(5, "acme")
-		s.want("new.test/", 5)
+		time.Sleep(6 * time.Second)
+		tried := s.count("new.test/")
+		s.down.Store(false)
+		s.send(3, "acme")
+		s.want("new.test/", tried+3)
 	})
 }
 

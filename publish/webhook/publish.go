@@ -54,9 +54,13 @@ func (c *call) publish(ctx context.Context, to target, m *relay.Message) error {
 	}
 	err := context.Cause(ctx)
 	if err == nil {
+		name := flowName{relay.FromContext(ctx), m.Topic, c.p.stalls.history(ctx, m)}
 		var waited bool
-		waited, err = c.p.gates.of(host).pass(ctx, m.Topic, func() error { return c.p.post(ctx, to, m) })
-		c.waited = c.waited || waited
+		waited, err = c.p.gates.of(host).pass(ctx, name, func() error {
+			return c.p.stalls.watch(m, func() error { return c.p.post(ctx, to, m) })
+		})
+		// A stalled message usually has to wait. If that excused its timeout, Config.CountTimeouts would never end it.
+		c.waited = c.waited || waited && name.history != stalled
 	}
 	if c.waited && ctx.Err() != nil && !relay.IsPermanent(err) {
 		err = relay.Backpressure(err) // waiting for a slot shortened the request's timeout

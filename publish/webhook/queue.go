@@ -20,12 +20,23 @@ const (
 	slow
 )
 
+// history says how a message has fared. Each kind forms its own flows, so that slow retries do not make new messages slow.
+type history int
+
+const (
+	untried history = iota
+	retried
+	stalled // an earlier request has failed after more than slowAfter
+)
+
 // queue shares a host's request slots among flows. Quick and slow flows have separate windows, so
-// that slow flows cannot take all slots. A free slot goes to the relay that holds the fewest slots,
-// and within that relay to the topic that holds the fewest. A queue is not safe for concurrent use.
+// that slow flows cannot take all slots. Stalled messages get at most half of the slow window.
+// A free slot goes to the relay that holds the fewest slots, and within that relay to the flow that holds the fewest.
+// A queue is not safe for concurrent use.
 type queue struct {
 	windows [2]window
 	held    [2]int
+	stalled int // the slots that stalled messages hold
 	waiting []*ticket
 	turns   uint64 // counts admissions
 
@@ -49,13 +60,15 @@ func (s *share) compare(other *share, p pace) int {
 func (s *share) stale() bool { return s.tickets == 0 && time.Since(s.left) > forgetAfter }
 
 type flowName struct {
-	relay *relay.Relay
-	topic string
+	relay   *relay.Relay
+	topic   string
+	history history
 }
 
-// flow tracks the requests that one relay makes for one topic.
+// flow tracks the requests that one relay makes for one topic's messages of one history.
 type flow struct {
 	share
+	history history
 	relay   *share
 	overdue int           // the number of active requests older than slowAfter
 	streak  int           // the number of slow requests since the last quick answer
@@ -65,7 +78,7 @@ type flow struct {
 // pace returns the window for f's next request. It takes two slow requests to make a flow slow,
 // because a single slow request may be caused by its message.
 func (f *flow) pace() pace {
-	if max(f.overdue, f.streak) > 1 {
+	if f.history == stalled || max(f.overdue, f.streak) > 1 {
 		return slow
 	}
 	return quick
@@ -88,19 +101,18 @@ func newQueue(least int) queue {
 func (q *queue) empty() bool { return q.held == [2]int{} }
 
 // join adds a request to the queue. The caller must pass the ticket to leave.
-func (q *queue) join(r *relay.Relay, topic string) *ticket {
+func (q *queue) join(name flowName) *ticket {
 	if time.Since(q.swept) > forgetAfter {
 		// Delete stale relays before stale flows, so that no remaining flow refers to a deleted relay.
 		maps.DeleteFunc(q.relays, func(_ *relay.Relay, s *share) bool { return s.stale() })
 		maps.DeleteFunc(q.flows, func(_ flowName, f *flow) bool { return f.stale() })
 		q.swept = time.Now()
 	}
-	if q.relays[r] == nil {
-		q.relays[r] = new(share)
+	if q.relays[name.relay] == nil {
+		q.relays[name.relay] = new(share)
 	}
-	name := flowName{r, topic}
 	if q.flows[name] == nil {
-		q.flows[name] = &flow{relay: q.relays[r]}
+		q.flows[name] = &flow{history: name.history, relay: q.relays[name.relay]}
 	}
 	t := &ticket{flow: q.flows[name], turn: make(chan struct{})}
 	t.flow.tickets++
@@ -150,6 +162,9 @@ func (q *queue) hold(t *ticket, n int) {
 	q.held[t.pace] += n
 	t.flow.held[t.pace] += n
 	t.flow.relay.held[t.pace] += n
+	if t.flow.history == stalled {
+		q.stalled += n
+	}
 }
 
 // admit gives out the free slots.
@@ -177,9 +192,10 @@ func (q *queue) admit() {
 func (q *queue) next(p pace) int {
 	var best *flow
 	at := -1
+	enoughStalled := q.stalled >= max(1, q.windows[slow].size/2)
 	for i, t := range q.waiting {
 		f := t.flow
-		if f == best || f.pace() != p {
+		if f == best || f.pace() != p || f.history == stalled && enoughStalled {
 			continue
 		}
 		if best == nil || cmp.Or(f.relay.compare(best.relay, p), f.compare(&best.share, p)) < 0 {

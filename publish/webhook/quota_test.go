@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -32,6 +33,11 @@ func numbered(prefix string, n int) (topics []string) {
 		topics = append(topics, fmt.Sprint(prefix, i))
 	}
 	return topics
+}
+
+// unnumbered is like byName, but topics that differ only in their numbers share a URL.
+func unnumbered(ctx context.Context, topic string) (webhook.Endpoint, error) {
+	return byName(ctx, strings.TrimRight(topic, "0123456789"))
 }
 
 // byQuery gives each topic a URL that differs only in its query.
@@ -62,7 +68,7 @@ func TestHostRestsWhenItsQuotaIsUsedUp(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				var lifted atomic.Bool
 				s := startWith(t, openFunc, c.find, limiting(c.retryAfter, &lifted))
-				s.send(1, append(numbered("a.test/limited", 200), "b.test/")...)
+				s.send(1, numbered("a.test/limited", 200)...)
 				time.Sleep(4 * time.Minute)
 				refused := s.count("a.test")
 				if most := c.rests * (4 + 3); refused > most { // four slots, and those that the first answers free
@@ -70,25 +76,50 @@ func TestHostRestsWhenItsQuotaIsUsedUp(t *testing.T) {
 				}
 				lifted.Store(true)
 				time.Sleep(11 * time.Minute)
-				if got := s.count("a.test") + s.count("b.test") - refused; got != 201 {
-					t.Errorf("%d messages arrived, want 201", got)
+				if got := s.count("a.test") - refused; got != 200 {
+					t.Errorf("%d messages arrived, want 200", got)
 				}
 			})
 		})
 	}
 }
 
+func TestThirdURLInARowRestsItsHost(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, _ := refusingHost(t, http.StatusTooManyRequests, "600")
+		refuse := func(topics ...string) {
+			for _, topic := range topics {
+				var calls sync.WaitGroup
+				for range 4 {
+					calls.Go(func() { publishTo(t, p, topic) })
+				}
+				calls.Wait()
+			}
+		}
+		refuse("bad1", "bad2")
+		succeed(t, publishTo(t, p, "good")[0])
+		refuse("bad3", "bad4")
+		succeed(t, publishTo(t, p, "good")[0])
+		refuse("bad5", "bad6", "bad7")
+		if err := publishTo(t, p, "good")[0]; relay.AskedDelay(err) != 30*time.Second || costsAttempt(err) {
+			t.Errorf("got %v, want a rest of 30s that costs no attempt", err)
+		}
+		time.Sleep(30 * time.Second)
+		succeed(t, publishTo(t, p, "good")[0])
+		if err := publishTo(t, p, "bad7")[0]; relay.AskedDelay(err) < 9*time.Minute {
+			t.Errorf("got %v, want the rest of the URL's own delay", err)
+		}
+	})
+}
+
 func TestFewLimitedURLsDelayNobody(t *testing.T) {
-	oneURL := func(ctx context.Context, topic string) (webhook.Endpoint, error) {
-		return byName(ctx, strings.TrimRight(topic, "0123456789"))
-	}
 	for name, c := range map[string]struct {
 		open   constructor
 		find   lookup
 		topics int
 	}{
 		"two URLs":              {openFunc, byName, 2},
-		"one URL, many topics":  {openFunc, oneURL, 9},
+		"one URL, many topics":  {openFunc, unnumbered, 9},
 		"one URL, signed anew":  {openFunc, signedAnew(), 1},
 		"many URLs of a lookup": {openLookup, byName, 20},
 	} {
@@ -111,12 +142,16 @@ func TestFewLimitedURLsDelayNobody(t *testing.T) {
 func TestRestsStarveNoURL(t *testing.T) {
 	for _, limited := range []int{3, 12} {
 		bubble.Test(t, func(t *testing.T) {
-			s := startWith(t, openFunc, byName, limiting("30", nil))
-			s.send(6, numbered("a.test/limited", limited)...)
+			s := startWith(t, openFunc, unnumbered, limiting("30", nil))
+			for _, url := range numbered("a.test/limited", limited) {
+				for _, topic := range numbered(url+"/", 8) {
+					s.enqueue(outbox.Message{Topic: topic})
+				}
+			}
 			for i := range 5 {
 				time.Sleep(67 * time.Second)
 				s.enqueue(outbox.Message{Topic: "a.test/healthy"})
-				time.Sleep(time.Duration(limited/3)*30*time.Second + 2*time.Second)
+				time.Sleep(time.Duration(limited/3)*30*time.Second + 2*onePoll + 100*time.Millisecond) // the rests, and the bound of a retry
 				s.want("a.test/healthy", i+1)
 			}
 		})

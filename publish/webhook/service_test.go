@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,6 +56,7 @@ type service struct {
 	hooks    webhook.Hosts
 	answer   roundTrip
 	mayDie   bool
+	down     atomic.Bool // every host answers 503
 
 	mu       sync.Mutex
 	requests map[string]int  // by host and path
@@ -112,6 +114,9 @@ func (s *service) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.requests[r.URL.Host+r.URL.Path]++
 	s.requests[r.URL.Host]++
 	s.mu.Unlock()
+	if s.down.Load() {
+		return answerAfter(r, 0, http.StatusServiceUnavailable, nil)
+	}
 	return s.answer(r)
 }
 

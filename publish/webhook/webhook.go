@@ -29,6 +29,7 @@
 //     to the host for that long, up to a year. With other answers, Retry-After delays only
 //     the message, up to relay.Config.RetryMax, and costs it an attempt.
 //   - 502 to 504, or no connection: [relay.Unavailable].
+//   - no answer in time: an outage, or with Config.CountTimeouts a failed attempt.
 //   - 3xx and other 4xx: [relay.Unavailable] for 30 seconds, or [relay.Backpressure] for
 //     429. After that, a failed attempt, so that a few refused messages cannot hold up the
 //     others. The 30 seconds start again once the URL has given no such answer for ten
@@ -70,6 +71,9 @@
 // over a second frees its slot in the quick topics' limit, so the host can get more than the sum of both
 // limits. Many topics that slow down together delay the others once: with the defaults, 40 such topics
 // cause a delay of ten seconds.
+//
+// A topic's new messages and its retries count as two topics. Messages that have lately failed after more than a second
+// get only half of the slow topics' slots, so a few that always time out leave room for the others.
 package webhook
 
 // Where to change what:
@@ -79,6 +83,7 @@ package webhook
 //	answer.go   what an HTTP status means
 //	urls.go     what an answer does to later messages
 //	quota.go    when a host's URLs seem to share a quota
+//	queue.go    which request gets a host's next slot
 //	source.go   receiving
 
 import (
@@ -140,6 +145,10 @@ type Config struct {
 	// Its messages wait and lose no attempts. [Publisher.Resume] ends the pause early. Default:
 	// no pause; a 410 makes its message dead.
 	GonePause time.Duration
+	// CountTimeouts makes a request that exceeds relay.Config.PublishTimeout cost an attempt. A message that is always too
+	// slow then becomes a dead letter, but so do all messages of an endpoint that hangs for long enough.
+	// Default: a timeout is an outage, which costs none.
+	CountTimeouts bool
 	// Allow lists the non-public addresses that may be reached. Default: none.
 	Allow []netip.Prefix
 	// TLS configures https connections. Default: the system's certificates.
@@ -164,6 +173,8 @@ type Publisher struct {
 	plain     []string
 	gates     gates
 	urls      urls
+	stalls    stalls
+	class     relay.Class
 	client    *http.Client
 	endpoint  func(topic string) (*url.URL, error)
 	url       *url.URL   // nil if it depends on the topic
@@ -179,6 +190,7 @@ type Hosts struct{ *Publisher }
 
 var (
 	_ relay.Destinations = Hosts{}
+	_ relay.Classifier   = (*Publisher)(nil)
 	_ relay.Prober       = (*Publisher)(nil)
 	_ relay.Retrier      = (*Publisher)(nil)
 )
@@ -286,6 +298,7 @@ func newPublisher(cfg Config) (*Publisher, error) {
 	p := &Publisher{
 		mode: cfg.Mode, source: source, header: make(http.Header), keys: keys,
 		renew: cfg.Credentials, plain: slices.Clone(cfg.PlainHeaders),
+		class: relay.Class{CountsTimeouts: cfg.CountTimeouts},
 		gates: gates{least: cmp.Or(cfg.MinConcurrency, defaultConcurrency), hosts: make(map[string]*gate)},
 		urls:  urls{gonePause: cfg.GonePause, longestDelay: 365 * 24 * time.Hour},
 	}
@@ -334,6 +347,9 @@ func fits(value string) bool {
 
 // OneByOne implements [relay.Serial]: each message is a request of its own.
 func (p *Publisher) OneByOne(string) bool { return true }
+
+// Classify implements [relay.Classifier], for Config.CountTimeouts. Each topic is a class.
+func (p *Publisher) Classify(_, _ string) relay.Class { return p.class }
 
 // RetryDefaults implements [relay.Retrier]. With their random delays, the attempts span about three
 // days, because an endpoint may stay broken over a weekend.

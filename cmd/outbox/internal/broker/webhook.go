@@ -27,7 +27,7 @@ tolerance (5m), topic, and for https:// cert and key`},
 
 var webhookNames = optionNames{
 	connection: "cert key secrets_file",
-	publisher:  "allow authorization_file ca gone_pause min_concurrency mode plain_headers",
+	publisher:  "allow authorization_file ca count_timeouts gone_pause min_concurrency mode plain_headers",
 	source:     "binary max_body tolerance topic unsigned",
 }
 
@@ -42,6 +42,7 @@ func openWebhook(b *brokerURL, source string) (relay.Publisher, error) {
 	cfg := webhook.Config{
 		Source: source, Header: make(http.Header), PlainHeaders: b.list("plain_headers"), Allow: b.networks("allow"),
 		TLS: b.tlsUnless("http"), MinConcurrency: b.number("min_concurrency"), GonePause: b.duration("gone_pause"),
+		CountTimeouts: b.boolean("count_timeouts", false),
 	}
 	switch b.options["mode"] {
 	case "", "structured":
