@@ -37,6 +37,9 @@ func (q *quotas) ask(topic string, u *url.URL, delay time.Duration) time.Duratio
 	defer q.mu.Unlock()
 	e, ok := q.hosts.get(hostOf(u))
 	s := e.value
+	if ok && s.has(topic, u) && time.Now().Before(s.yieldUntil) {
+		return 0 // the request began before the rest
+	}
 	if !ok || s.has(topic, u) {
 		s = &streak{urls: map[string]bool{}, topics: map[string]bool{}}
 	}

@@ -112,6 +112,25 @@ func TestThirdURLInARowRestsItsHost(t *testing.T) {
 	})
 }
 
+func TestLimitedURLsYieldAfterARest(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := openFunc(t, byName, webhook.Config{Transport: limiting("30", nil)})
+		publishTo(t, p, "a.test/limited0")
+		time.Sleep(30 * time.Second)
+		var calls sync.WaitGroup
+		for _, topic := range []string{"a.test/limited1", "a.test/limited2", "a.test/limited0"} { // the last answer comes in the rest
+			calls.Go(func() { publishTo(t, p, topic) })
+			time.Sleep(time.Millisecond)
+		}
+		calls.Wait()
+		time.Sleep(31 * time.Second)
+		errs := publishTo(t, p, "a.test/limited1", "a.test/healthy")
+		if delay := relay.AskedDelay(errs[0]); delay <= 0 || delay > 2*time.Second || errs[1] != nil {
+			t.Errorf("got %v, want a wait of at most 2s, and nil", errs)
+		}
+	})
+}
+
 func TestFewLimitedURLsDelayNobody(t *testing.T) {
 	for name, c := range map[string]struct {
 		open   constructor
@@ -151,7 +170,7 @@ func TestRestsStarveNoURL(t *testing.T) {
 			for i := range 5 {
 				time.Sleep(67 * time.Second)
 				s.enqueue(outbox.Message{Topic: "a.test/healthy"})
-				time.Sleep(time.Duration(limited/3)*30*time.Second + 2*onePoll + 100*time.Millisecond) // the rests, and the bound of a retry
+				time.Sleep(time.Duration(limited/3) * 33 * time.Second) // each rest, and the time for which the limited URLs yield
 				s.want("a.test/healthy", i+1)
 			}
 		})
