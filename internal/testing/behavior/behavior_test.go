@@ -35,6 +35,9 @@ func TestSameAsReleased(t *testing.T) {
 		t.Parallel()
 		testManual(t, versions)
 	})
+	for _, service := range []string{"webhooks", "scheduled"} {
+		t.Run(service, func(t *testing.T) { testTimed(t, service, versions) })
+	}
 	for _, e := range engines {
 		t.Run(e.name, func(t *testing.T) {
 			t.Parallel()

@@ -2,6 +2,7 @@
 // the working tree, so they may use only names that all three have.
 //
 //	OUTBOX_DSN=URL services sql|pgxpool|gorm SERVICE
+//	services virtual webhooks|scheduled
 //
 // A service prints what it has seen, as lines of "name: value". No value may depend on timing.
 package main
@@ -33,6 +34,10 @@ var services = map[string]func(context.Context, *app){
 const never = time.Hour
 
 func main() {
+	if os.Args[1] == "virtual" {
+		runInVirtualTime(os.Args[2])
+		return
+	}
 	ctx := context.Background()
 	a := open(ctx, os.Args[1], os.Getenv("OUTBOX_DSN"))
 	before := a.settings(ctx)
