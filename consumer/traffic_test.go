@@ -26,8 +26,10 @@ type stream struct {
 	traffic    int64         // the new messages of each fetch
 	backlog    int64         // those that wait at the start, in a partition of their own
 	step       int64         // how many of them a fetch takes
+	slow       bool          // only a fetch after a count takes any
 	others     int64         // the traffic that other instances take
 	falseZero  bool          // the first count is zero
+	failsAfter time.Duration // later counts fail
 	uncounted  bool
 	recent     bool // it marks its traffic
 
@@ -39,16 +41,20 @@ func (stream) String() string { return "a stream" }
 func (s stream) Receive(ctx context.Context, sink receive.Sink) error {
 	every := cmp.Or(s.fetchEvery, 500*time.Millisecond)
 	for age := time.Duration(0); ; age += every {
+		counts := age%(5*time.Second) == 0
 		switch {
-		case age%(5*time.Second) != 0:
-		case s.uncounted:
+		case !counts:
+		case s.uncounted, 0 < s.failsAfter && s.failsAfter < age:
 			sink.Waiting(-1)
 		case s.falseZero && age == 0:
 			sink.Waiting(0)
 		default:
 			sink.Waiting(s.backlog + s.traffic + s.others)
 		}
-		old := min(s.step, s.backlog)
+		var old int64
+		if counts || !s.slow {
+			old = min(s.step, s.backlog)
+		}
 		s.backlog -= old
 		storing := ctx
 		if s.recent && old == 0 {
@@ -117,10 +123,11 @@ func TestUntilEmptyUnderTraffic(t *testing.T) {
 		"a fetch for each count":  {source: stream{traffic: 20, fetchEvery: 5 * time.Second}, deadline: brief},
 		"two instances":           {source: stream{traffic: 2, others: 2}, deadline: brief},
 		"a backlog":               {source: stream{traffic: 1, backlog: 120, step: 3}, deadline: long},
-		"a small, slow backlog":   {source: stream{traffic: 30, backlog: 8, step: 1, fetchEvery: 5 * time.Second}, deadline: long},
+		"a small, slow backlog":   {source: stream{traffic: 5, backlog: 5, step: 1, slow: true}, deadline: long},
 		"a false zero":            {source: stream{traffic: 1, backlog: 42, step: 4, falseZero: true}, deadline: long},
 		"a stuck backlog":         {source: stream{traffic: 2, backlog: 7}, deadline: brief, endless: true},
-		"no count":                {source: stream{traffic: 1, uncounted: true}, deadline: long, endless: true},
+		"the count fails":         {source: stream{traffic: 1, failsAfter: 5 * time.Second}, deadline: brief, endless: true},
+		"no count":                {source: stream{traffic: 1, uncounted: true}, deadline: 70 * time.Second, endless: true},
 		"no count, but ages":      {source: stream{traffic: 1, uncounted: true, recent: true}, deadline: long},
 		"no count, and a backlog": {source: stream{traffic: 1, backlog: 130, step: 1, uncounted: true, recent: true}, deadline: long},
 	} {
