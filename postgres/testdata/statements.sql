@@ -1202,9 +1202,9 @@ FROM generate_series(date_trunc('day', statement_timestamp()),
 WHERE NOT EXISTS (SELECT FROM (
     SELECT format('%I.%I', n.nspname, c.relname) AS name,
         CASE WHEN b.text LIKE 'FOR VALUES FROM (MINVALUE)%' THEN '-infinity'
-             ELSE substring(b.text FROM 'FROM [(].([^)]+).[)]')::timestamptz END AS lower,
+             ELSE substring(b.text FROM 'FROM \(.([^)]+).\)')::timestamptz END AS lower,
         CASE WHEN b.text LIKE '%TO (MAXVALUE)' THEN 'infinity'
-             ELSE substring(b.text FROM 'TO [(].([^)]+).[)]')::timestamptz END AS upper
+             ELSE substring(b.text FROM 'TO \(.([^)]+).\)')::timestamptz END AS upper
     FROM pg_catalog.pg_inherits AS i
     JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid
     JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
@@ -1234,9 +1234,9 @@ FROM (
 SELECT p.name FROM (
     SELECT format('%I.%I', n.nspname, c.relname) AS name,
         CASE WHEN b.text LIKE 'FOR VALUES FROM (MINVALUE)%' THEN '-infinity'
-             ELSE substring(b.text FROM 'FROM [(].([^)]+).[)]')::timestamptz END AS lower,
+             ELSE substring(b.text FROM 'FROM \(.([^)]+).\)')::timestamptz END AS lower,
         CASE WHEN b.text LIKE '%TO (MAXVALUE)' THEN 'infinity'
-             ELSE substring(b.text FROM 'TO [(].([^)]+).[)]')::timestamptz END AS upper
+             ELSE substring(b.text FROM 'TO \(.([^)]+).\)')::timestamptz END AS upper
     FROM pg_catalog.pg_inherits AS i
     JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid
     JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
