@@ -114,7 +114,7 @@ func (j journey) failAndRequeue() {
 	j.drain(func(_ context.Context, messages []relay.Message) (errs []error) {
 		for _, m := range messages {
 			j.same("the publisher", m.Message)
-			errs = append(errs, relay.Permanent(errors.New(awkward+"!")))
+			errs = append(errs, relay.Permanent(errors.New(awkward+"end")))
 		}
 		return errs
 	})
@@ -131,14 +131,14 @@ func (j journey) failAndRequeue() {
 // edit requeues a dead letter with a longer payload, and reads the audit log.
 func (j journey) edit(m *outbox.Message) {
 	j.Helper()
-	operator, err := j.box.As("é🔑's", awkward+"!")
+	operator, err := j.box.As("é🔑's", awkward+"end")
 	j.OK(err)
 	m.Payload = append([]byte(awkward), m.Payload...)
 	j.OK(operator.RequeueEdited(j.ctx, outbox.Edit{ID: m.ID, Payload: m.Payload}))
 	entries, err := j.box.Audit(j.ctx, 0, 1)
 	j.OK(err)
 	j.Is("entries", len(entries), 1)
-	j.Is("the operator's reason", entries[0].Why, awkward+"!")
+	j.Is("the operator's reason", entries[0].Why, awkward+"end")
 }
 
 // consume publishes each message twice to a consumer, which must handle it once.
