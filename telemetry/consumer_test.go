@@ -96,7 +96,9 @@ func TestDurationByType(t *testing.T) { bubble.Test(t, testDurationByType) }
 func testDurationByType(t *testing.T) {
 	const nap = time.Second
 	m := newMetrics(t)
-	c, stop := watched(t, outboxtest.New(t, outbox.Config{}).DB(), telemetry.Config{MeterProvider: m.provider}, time.Hour, func(context.Context, *sql.Tx, struct{}) error {
+	db := outboxtest.New(t, outbox.Config{}).DB()
+	db.SetMaxOpenConns(1) // SQLite sleeps while another connection writes, which would add to the batch's time
+	c, stop := watched(t, db, telemetry.Config{MeterProvider: m.provider}, time.Hour, func(context.Context, *sql.Tx, struct{}) error {
 		return consumer.Permanent(errors.New("no"))
 	})
 	defer stop() //nolint:errcheck // the test is over
