@@ -45,7 +45,7 @@ const transferSQL = `SELECT ` + charsetColumns + `, CAST(@@character_set_results
     CAST(@@sql_select_limit AS BINARY), CAST(VERSION() AS BINARY) LIMIT 1`
 
 // inspectTransfer checks these settings, and reports whether further results can be read. A setting under which
-// Enqueue still works causes only a warning.
+// some messages still work causes only a warning.
 func inspectTransfer(ctx context.Context, tx *sql.Tx, found *diagnose.Report) (readable bool, err error) {
 	var (
 		c              charsets
@@ -70,26 +70,23 @@ func inspectTransfer(ctx context.Context, tx *sql.Tx, found *diagnose.Report) (r
 
 const charsetRemedy = "add charset=utf8mb4 to the DSN, and remove its character_set options"
 
-// inspectArguments reports character sets that change binary arguments. That depends on whether the pool interpolates,
-// so it sends some bytes.
+// inspectArguments warns of character sets that change binary arguments.
 func inspectArguments(ctx context.Context, tx *sql.Tx, c charsets, found *diagnose.Report) error {
-	if c.canInterpolate() && !c.convert() {
+	if c.convert() {
+		found.Warnf("character_set_client is %s but character_set_connection is %s, so the server changes ids and payloads in prepared statements: %s",
+			c.client, c.connection, charsetRemedy)
 		return nil
 	}
-	// A conversion changes the first byte. In an unsafe character set, the second swallows the backslash that escapes the third.
+	if c.canInterpolate() {
+		return nil
+	}
+	// Only a statement shows whether the pool interpolates. The first byte then swallows the backslash that escapes the second.
 	var got string
-	_, err := sqlstore.QueryRow(ctx, tx, []any{&got}, "SELECT HEX(?) LIMIT 1", []byte{0xff, 0xe0, 0})
-	if err != nil && !hasNumber(err, 3854, 3988) { // ER_CANNOT_CONVERT_STRING, ER_IMPOSSIBLE_STRING_CONVERSION
+	if _, err := sqlstore.QueryRow(ctx, tx, []any{&got}, "SELECT HEX(?) LIMIT 1", []byte{0xe0, 0}); err != nil {
 		return err
 	}
-	const converts = "character_set_client is %s but character_set_connection is %s, so the server changes ids and payloads in prepared statements: %s"
-	switch changed := got != "FFE000"; {
-	case c.convert() && changed:
-		found.Problemf(converts, c.client, c.connection, charsetRemedy)
-	case c.convert():
-		found.Warnf(converts, c.client, c.connection, charsetRemedy)
-	case changed:
-		found.Problemf("character_set_client is %s, in which interpolateParams changes payloads and allows SQL injection: "+
+	if got != "E000" {
+		found.Warnf("character_set_client is %s, in which interpolateParams changes payloads and allows SQL injection: "+
 			"remove that option from the DSN, or add charset=utf8mb4", c.client)
 	}
 	return nil
