@@ -21,12 +21,12 @@ type confirmation struct {
 	renewAt  time.Time // when to check that the confirmation is still there
 }
 
-// confirm stores the stamp of the relay's rules, and whether it knows destinations. It waits until the calls with
-// paused messages have ended. Delivery does not depend on it, so its failures are not [Erred] events.
+// confirm stores the stamp of the relay's rules, its brokers, and whether it knows destinations. It waits until the
+// calls with paused messages have ended. Delivery does not depend on it, so its failures are not [Erred] events.
 func (d *driver) confirm() {
 	r := d.relay
 	c := &r.confirmation
-	f := control.Follower{Stamp: r.controls.state().Stamp(), Sleeps: d.isDrain(), NoDestination: !r.knowsDestinations()}
+	f := control.Follower{Stamp: r.controls.state().Stamp(), Sleeps: d.isDrain(), NoDestination: !r.knowsDestinations(), Brokers: r.brokers}
 	if !d.confirmationDue(f) || slices.ContainsFunc(d.holds, d.publishesPaused) {
 		return
 	}
@@ -34,8 +34,10 @@ func (d *driver) confirm() {
 	d.start(func() func() {
 		ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease/3)
 		defer cancel()
-		err := r.connected(ctx, func(ctx context.Context) error {
-			return control.Confirm(ctx, r.engine, r.db, d.cfg.Owner, f)
+		var followers map[string]control.Follower
+		err := r.connected(ctx, func(ctx context.Context) (err error) {
+			followers, err = control.Confirm(ctx, r.engine, r.db, d.cfg.Owner, f)
+			return err
 		})
 		return func() {
 			c.running = false
@@ -47,6 +49,7 @@ func (d *driver) confirm() {
 			c.last = new(f)
 			c.failures = 0
 			c.renewAt = d.now.Add(recheckEvery)
+			r.noteFollowers(followers)
 		}
 	})
 }

@@ -111,6 +111,7 @@ func (d *driver) step() {
 	d.writeNote()
 	d.reportNoRetention()
 	d.confirm()
+	d.compareBrokers()
 	d.poll()
 }
 

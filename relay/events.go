@@ -32,7 +32,7 @@ func (list observerList) Observe(e Event) {
 }
 
 // Event is one of the event types of this package. Slices are only valid
-// during the call.
+// during the call. An observer must ignore the types that it does not know.
 type Event interface{ event() }
 
 type (
@@ -144,6 +144,10 @@ type (
 	Unlisted struct {
 		Err error
 	}
+	// mixed reports that running relays publish to different kinds of broker. Only a [Log] needs it.
+	mixed struct {
+		Relays string
+	}
 	// LeaseLost reports that another relay took, or may have taken, one of this relay's
 	// lanes. Accepted counts the unsettled messages that the next owner publishes again.
 	// A consumer's relay also loses a lane if the database has lost what its handlers committed there.
@@ -197,6 +201,7 @@ func (Probed) event()        {}
 func (Checked) event()       {}
 func (Pinned) event()        {}
 func (Unlisted) event()      {}
+func (mixed) event()         {}
 func (Polled) event()        {}
 func (Claimed) event()       {}
 func (Surfaced) event()      {}

@@ -129,6 +129,8 @@ func (l *Log) Observe(e Event) {
 	case Unlisted:
 		line := l.word("status will not list this relay", "status will not list this instance")
 		log(slog.LevelInfo, line+": migrate, and grant it the relay table", "error", shell.AddressError(e.Err, l.flags))
+	case mixed:
+		log(slog.LevelWarn, control.MixCause, "relays", e.Relays, "remedy", control.MixRemedy)
 	case Polled:
 		l.succeeded(false)
 		log(slog.LevelDebug, "polled", "lanes", e.Lanes, "took", e.Took)

@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/passthrough"
@@ -42,6 +43,7 @@ type Relay struct {
 	classifier Classifier         // likewise
 	consumer   *handling.Consumer // nil unless the publisher shows one
 	tenants    *tenant.Naming     // nil without Config.Tenant
+	brokers    control.Brokers    // nil unless a publisher is built in
 	// named reports whether the relay was given its destinations, or calls a consumer, which has none.
 	// Otherwise the publisher may be a wrapper around a router.
 	named       bool
@@ -77,6 +79,7 @@ type Relay struct {
 	controls     controls
 	shelves      shelves
 	confirmation confirmation
+	comparison   comparison
 	peers        peers
 	notes        notes
 	brokerWatch  brokerWatch
@@ -130,6 +133,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	r.serial, _ = As[Serial](p)
 	r.classifier, _ = As[Classifier](p)
 	r.consumer = consumerIn(p)
+	r.brokers = brokersOf(p)
 	destinations, names := As[Destinations](p)
 	_, r.onlyHandles = As[consumerPublisher](p)
 	if r.onlyHandles {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/relay"
@@ -79,6 +81,22 @@ func TestPagesWarnOfAWrongHash(t *testing.T) {
 	want := []string{"Warning: a relay found a wrong key_hash", id.String(), "&lt;orders&gt;", "docs/produce/other-languages.md"}
 	c := client{T: t, page: uitest.NewPage(t, box, ui.Config{})}
 	c.sees(c.get("/"), append(want, "No relay sends")...)
+	c.page = uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: box})
+	c.sees(c.lists("/", "a warning"), want...)
+}
+
+func TestPagesWarnOfDifferentBrokers(t *testing.T) {
+	box := uitest.NewBox(t, 2)
+	e := engine.Of(box)
+	for owner, kind := range map[string]string{"<real>": "kafka", "stray": "stdout"} {
+		_, err := control.Confirm(t.Context(), e, box.DB(), owner, control.Follower{Brokers: control.Brokers{kind}})
+		if err := errors.Join(err, e.Announce(t.Context(), box.DB(), owner, time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := []string{"Warning: relays publish to different kinds of broker", "&lt;real&gt;", "to kafka", "to stdout"}
+	c := client{T: t, page: uitest.NewPage(t, box, ui.Config{})}
+	c.sees(c.get("/"), want...)
 	c.page = uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: box})
 	c.sees(c.lists("/", "a warning"), want...)
 }

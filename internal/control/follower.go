@@ -27,6 +27,8 @@ type Follower struct {
 	Sleeps bool `json:"sleeps,omitempty"`
 	// NoDestination reports whether the relay cannot tell where its messages go, so that no rule by destination covers them.
 	NoDestination bool `json:"no_destination,omitempty"`
+	// Brokers are the kinds of broker that the relay publishes to.
+	Brokers Brokers `json:"brokers,omitempty"`
 	// At is when it confirmed, by the database's clock. [Confirm] sets it.
 	At time.Time `json:"at"`
 }
@@ -57,20 +59,21 @@ func HasRelay(ctx context.Context, e *engine.Engine, db dialect.DB) bool {
 	return err != nil || len(followers) > 0
 }
 
-// Confirm stores a relay's confirmation, and deletes those of relays that have gone.
-func Confirm(ctx context.Context, e *engine.Engine, db dialect.DB, owner string, f Follower) error {
+// Confirm stores a relay's confirmation, and deletes those of relays that have gone. It returns the confirmations
+// that it has found.
+func Confirm(ctx context.Context, e *engine.Engine, db dialect.DB, owner string, f Follower) (map[string]Follower, error) {
 	c := e.Controller
 	all, err := Followers(ctx, c, db)
 	if err == nil {
 		f.At, err = c.Clock(ctx, db)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if before, ok := all[owner]; ok && before.NoDestination != f.NoDestination {
+	if before, ok := all[owner]; ok && (before.NoDestination != f.NoDestination || !slices.Equal(before.Brokers, f.Brokers)) {
 		// A swap cannot change only the entry's value.
 		if err := remove(ctx, c, db, owner, before); err != nil {
-			return err
+			return nil, err
 		}
 		delete(all, owner)
 	}
@@ -82,14 +85,19 @@ func Confirm(ctx context.Context, e *engine.Engine, db dialect.DB, owner string,
 		value, _ := json.Marshal(f) // it cannot fail
 		ok, err := c.Swap(ctx, db, old, dialect.Entry{Kind: followerKind, Name: owner, Value: string(value), Number: f.Stamp + 1})
 		if err != nil {
-			return err
+			return nil, err
 		} else if !ok {
-			return errors.New("another relay has the same owner: give each its own")
+			return nil, errors.New("another relay has the same owner: give each its own")
 		}
 	}
+	return all, removeGone(ctx, e, db, all, owner, f.At)
+}
+
+// removeGone deletes the old confirmations of relays that are not listed, except that of owner.
+func removeGone(ctx context.Context, e *engine.Engine, db dialect.DB, all map[string]Follower, owner string, now time.Time) error {
 	var gone []string
 	for other, o := range all {
-		if other != owner && f.At.Sub(o.At) > afterlife {
+		if other != owner && now.Sub(o.At) > afterlife {
 			gone = append(gone, other)
 		}
 	}
@@ -99,7 +107,7 @@ func Confirm(ctx context.Context, e *engine.Engine, db dialect.DB, owner string,
 	listed, err := e.Relays(ctx, db)
 	for _, other := range gone {
 		if err == nil && !slices.ContainsFunc(listed, func(r dialect.RelayState) bool { return r.Owner == other }) {
-			err = remove(ctx, c, db, other, all[other])
+			err = remove(ctx, e.Controller, db, other, all[other])
 		}
 	}
 	return err

@@ -14,9 +14,12 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
-// Warnings returns the warnings of an inspection, and those about producers in other languages.
+// Warnings returns the warnings of an inspection, and those about the relays' brokers and about producers in other languages.
 func Warnings(ctx context.Context, o *outbox.Outbox, found dialect.Inspection) []string {
 	all := slices.Clip(o.Warnings(found))
+	if warning := control.MixWarning(ctx, engine.Of(o), o.DB()); warning != "" {
+		all = append(all, warning)
+	}
 	if wrong, age, ok := control.LastWrongHash(ctx, engine.Of(o), o.DB()); ok {
 		all = append(all, fmt.Sprintf("a relay found a wrong key_hash %v ago, in message %.36s of topic %q, so its key may be published out of order: %s; "+
 			"this warning ends a day after the last such message", age.Round(time.Second), wrong.ID, wrong.Topic, sqlroutine.HashRemedy(engine.Of(o), o.Tables().Prefix)))

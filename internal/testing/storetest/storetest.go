@@ -123,6 +123,7 @@ var tests = []test{
 	{"Erase", testErase},
 	{"EraseWrongHash", testEraseWrongHash},
 	{"WrongHashReport", testWrongHashReport},
+	{"DifferentBrokers", testDifferentBrokers},
 	{"EraseBesideOperators", testEraseBesideOperators},
 	{"EraseDuringMove", testEraseDuringMove},
 	{"History", testHistory},

@@ -33,3 +33,6 @@ func (u untilClosed) Publish(ctx context.Context, messages []relay.Message) []er
 	}
 	return errs
 }
+
+// Unwrap shows the relay what kind of publisher this is.
+func (u untilClosed) Unwrap() relay.Publisher { return u.Stream }

@@ -63,7 +63,7 @@ OUTBOX_WEBHOOK_AUTHORIZATION as their Authorization header.`,
 	Examples: `
   export OUTBOX_DSN=postgres://app@db/shop
   outbox relay --publish kafka://localhost:9092 --http 127.0.0.1:9464
-  outbox relay --publish file:out.ndjson --workers 8 --until-empty`,
+  outbox relay --publish kafka://localhost:9092 --workers 8 --until-empty`,
 	FlagGroups: []cli.FlagGroup{
 		{Title: "Common flags", Names: "publish until-empty timeout source"},
 		{Title: "Retry, backoff and dead letter flags", Names: "max-attempts retry-min retry-max on-dead publish-timeout"},
