@@ -59,7 +59,7 @@ func testContextEnds(f *Fixture) {
 						f.OK(err)
 						defer prepared.Close()
 						end()
-						f.awaitRollback(tx, statement)
+						f.awaitRollback(tx, statement) //nolint:contextcheck // it must outlast ctx
 						returned = step(tx, prepared)
 						return returned
 					})
