@@ -30,7 +30,7 @@ func runInVirtualTime(service string) {
 	})
 	run := func(t *testing.T) {
 		for _, part := range timedServices[service] {
-			synctest.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { //nolint:forbidigo // bubble is internal, and no service has the race detector
 				db := must(sqlite.Open(filepath.Join(t.TempDir(), "outbox.db")))
 				defer db.Close()
 				box := must(outbox.New(db, sqlite.New(), outbox.Config{}))
