@@ -11,6 +11,7 @@ provide() {
 	artemis) once artemis .ci/artemis/artemis jars ;;
 	moto) once moto .ci/moto/moto packages ;;
 	node) once node npm ci --prefix examples/node --no-audit --no-fund --loglevel=error ;;
+	redis-6) conda redis6 redis-server=6.2.6 && export OUTBOX_TEST_REDIS_6=$tmp/redis6/bin/redis-server ;;
 	redis-8) conda redis redis-server=8.6.1 && export OUTBOX_TEST_REDIS_8=$tmp/redis/bin/redis-server ;;
 	dump-tools) conda mysql-client mysql-client=9.7.1 && export OUTBOX_TEST_MYSQL_CLIENT=$tmp/mysql-client/bin ;;
 	esac

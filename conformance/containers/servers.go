@@ -31,7 +31,7 @@ func envImage(engine, version string) string {
 // programs are the names that OUTBOX_REQUIRE may list besides engines. A test that needs a program looks for it itself.
 var programs = []string{
 	"artemis", "chromium", "docker", "fish", "java", "jq", "kafka", "mandoc", "moto", "node", "python", "pgbouncer", "promtool", "rabbitmq", "redis-server", "redpanda", "systemd-analyze", "zsh",
-	"citus", "clusters", "dump-tools", "go-image", "history", "oracle-standin", "pg_ctl", "pubsub-emulator", "redis-8", "routines", "sqlserver-standin",
+	"citus", "clusters", "dump-tools", "go-image", "history", "oracle-standin", "pg_ctl", "pubsub-emulator", "redis-6", "redis-8", "routines", "sqlserver-standin",
 }
 
 // A fleet holds this process's servers for one engine.

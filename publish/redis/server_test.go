@@ -38,9 +38,15 @@ func installed(tb testing.TB) string {
 // recent returns a redis-server that supports IDMP.
 func recent(tb testing.TB) string {
 	tb.Helper()
-	binary, err := exec.LookPath(os.Getenv("OUTBOX_TEST_REDIS_8"))
+	return named(tb, "redis-8", "OUTBOX_TEST_REDIS_8", "8.6 or later")
+}
+
+// named returns the redis-server that an environment variable names.
+func named(tb testing.TB, name, variable, version string) string {
+	tb.Helper()
+	binary, err := exec.LookPath(os.Getenv(variable))
 	if err != nil {
-		need.Missing(tb, "redis-8", "OUTBOX_TEST_REDIS_8 names no redis-server 8.6 or later")
+		need.Missing(tb, name, variable+" names no redis-server "+version)
 	}
 	return binary
 }

@@ -43,6 +43,13 @@ func TestSourceOnRedis8(t *testing.T) {
 	sourcetest.Run(t, sourceTarget(launch(t, recent(t), "")))
 }
 
+// Redis 6 does not count a group's unread entries.
+func TestScheduledJobOnRedis6(t *testing.T) {
+	level.Long(t, "waits for an idle minute")
+	t.Parallel()
+	jobtest.RunLongUncounted(t, sourceTarget(launch(t, named(t, "redis-6", "OUTBOX_TEST_REDIS_6", "6.2"), "")))
+}
+
 func sourceTarget(b *broker) sourcetest.Target {
 	proxied := func(_ context.Context, addr, topic string) (receive.Source, error) {
 		return redis.NewSource(&goredis.Options{Addr: addr, Password: password, Dialer: dial}, redis.SourceConfig{Streams: []string{topic}})

@@ -23,6 +23,7 @@ type view struct {
 	hasGroup  bool
 	delivered entryID // the last entry that the group has handed out
 	read, lag int64   // Redis's counts before and after that entry, or unknown
+	noLag     bool    // the server is older than Redis 7, and never counts
 	pending   int64
 	head      entryID // the oldest pending entry
 }
@@ -51,7 +52,9 @@ func (g *group) view(ctx context.Context) (view, error) {
 			v.hasGroup = !missing
 			v.delivered = parseID(info["last-delivered-id"])
 			v.read = number(info["entries-read"])
-			v.lag = number(info["lag"])
+			lag, counts := info["lag"]
+			v.lag = number(lag)
+			v.noLag = !counts
 			v.pending = number(element(pending.Val(), 0))
 			v.head = parseID(element(pending.Val(), 1))
 		}

@@ -73,7 +73,11 @@ func (c *consumer) look(ctx context.Context, readers []*reader, sink receive.Sin
 		}
 	}
 	sink.Warn(track.Undecided(positions...))
-	passthrough.ReportCount(ctx, sink, total)
+	if views[0].noLag {
+		sink.Waiting(total) // an unknown count is no failure
+	} else {
+		passthrough.ReportCount(ctx, sink, total)
+	}
 	return nil
 }
 
