@@ -23,7 +23,7 @@ const (
 )
 
 // errUncounted is the only doubt that is no failure: the source works, but can never count.
-var errUncounted = errors.New("the source cannot count them, so Run waits for an idle minute: allow more time, or leave out Relay.UntilEmpty")
+var errUncounted = errors.New("the source cannot count them, so Run waits for a minute without a sign of a backlog: allow more time, or leave out Relay.UntilEmpty")
 
 // A brokerWatch decides from a source's counts when the consumer has caught up, and when to give up on that.
 //

@@ -40,7 +40,7 @@ func (c *Consumer) runUntilEmpty(ctx context.Context, r *relay.Relay) error {
 		advice := cmp.Or(c.receiver.State().Failure, "run again, or allow more time")
 		return fmt.Errorf("consumer: stopped while messages may remain: %w: %s", ctx.Err(), advice)
 	case uncounted:
-		c.notes.log.WarnContext(ctx, "the source cannot count waiting messages, so the consumer stops after an idle minute", "source", c.cfg.Source.String())
+		c.notes.log.WarnContext(ctx, "the source cannot count waiting messages, so the consumer stops after a minute without a sign of a backlog", "source", c.cfg.Source.String())
 	case broker.doubt != nil:
 		return fmt.Errorf("consumer: messages may remain at %s: %w", c.cfg.Source, broker.doubt)
 	}

@@ -77,7 +77,7 @@ func (m Mix) Running(ctx context.Context, e *engine.Engine, db dialect.DB) (Mix,
 // The cause and the remedy of a warning about relays whose brokers differ.
 const (
 	MixCause  = "relays publish to different kinds of broker, so each broker gets only some of the messages"
-	MixRemedy = "stop the wrong relay, then replay what it has published; see docs/operate/replays.md"
+	MixRemedy = "stop the wrong relay, then replay the messages that were published while it ran; see docs/operate/replays.md"
 )
 
 // String names the relays whose brokers differ from another's, as in `"a", "b" to kafka; "c" to stdout`. It

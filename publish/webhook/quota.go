@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 )
@@ -15,8 +16,10 @@ const (
 
 // quotas finds the hosts that seem to limit all their URLs together.
 type quotas struct {
-	mu    sync.Mutex
-	hosts memo[*streak]
+	mu      sync.Mutex
+	streaks memo[*streak] // by host
+	// alone has the names of the URLs that stay limited although their host has answered others. They begin no streak.
+	alone memo[struct{}]
 }
 
 // A streak lists the URLs of a host that have asked for a delay since it last gave another answer.
@@ -24,29 +27,47 @@ type quotas struct {
 // After a rest, they let the other URLs go first. Otherwise the same few could cause rest after rest, and a healthy URL
 // would never get a request. Once one of them is asked again, all have had their turn, and a new streak begins.
 type streak struct {
-	urls, topics map[string]bool
-	yieldUntil   time.Time
+	urls       int
+	delays     map[string]time.Duration // by name
+	yieldUntil time.Time
 }
 
-// has looks for the topic too, because a signed URL may differ at each attempt.
-func (s *streak) has(topic string, u *url.URL) bool { return s.topics[topic] || s.urls[u.String()] }
+// namesOf returns the two names of a topic's URL. Several topics may share a URL, and a signed URL may differ at each attempt.
+func namesOf(topic string, u *url.URL) []string { return []string{u.String(), "topic " + topic} }
+
+func (s *streak) has(name string) bool { return s.delays[name] > 0 }
+
+func (q *quotas) isAlone(name string) bool {
+	_, ok := q.alone.get(name)
+	return ok
+}
 
 // ask notes that a topic's URL has asked for a delay. It returns how long the host must rest, or 0.
 func (q *quotas) ask(topic string, u *url.URL, delay time.Duration) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	e, ok := q.hosts.get(hostOf(u))
+	names := namesOf(topic, u)
+	if slices.ContainsFunc(names, q.isAlone) {
+		for _, name := range names {
+			q.alone.keep(name, struct{}{}, delay+episodeGap)
+		}
+		return 0
+	}
+	e, ok := q.streaks.get(hostOf(u))
 	s := e.value
-	if ok && s.has(topic, u) && time.Now().Before(s.yieldUntil) {
+	again := ok && slices.ContainsFunc(names, s.has)
+	if again && time.Now().Before(s.yieldUntil) {
 		return 0 // the request began before the rest
 	}
-	if !ok || s.has(topic, u) {
-		s = &streak{urls: map[string]bool{}, topics: map[string]bool{}}
+	if again || !ok {
+		s = &streak{delays: make(map[string]time.Duration)}
 	}
-	s.urls[u.String()] = true
-	s.topics[topic] = true
-	q.hosts.keep(hostOf(u), s, episodeGap)
-	if len(s.urls)%restAfter != 0 {
+	s.urls++
+	for _, name := range names {
+		s.delays[name] = delay
+	}
+	q.streaks.keep(hostOf(u), s, episodeGap)
+	if s.urls%restAfter != 0 {
 		return 0
 	}
 	rest := min(delay, longestRest)
@@ -58,16 +79,24 @@ func (q *quotas) ask(topic string, u *url.URL, delay time.Duration) time.Duratio
 func (q *quotas) wait(topic string, u *url.URL) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	e, ok := q.hosts.get(hostOf(u))
-	if !ok || !e.value.has(topic, u) {
+	e, ok := q.streaks.get(hostOf(u))
+	if !ok || !slices.ContainsFunc(namesOf(topic, u), e.value.has) {
 		return 0
 	}
 	return time.Until(e.value.yieldUntil)
 }
 
-// forget ends the streak of u's host.
-func (q *quotas) forget(u *url.URL) {
+// answer notes that a topic's URL has given an answer that asks for no delay. That ends its host's streak.
+func (q *quotas) answer(topic string, u *url.URL) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.hosts.forget(hostOf(u))
+	if e, ok := q.streaks.get(hostOf(u)); ok {
+		for name, delay := range e.value.delays {
+			q.alone.keep(name, struct{}{}, delay+episodeGap)
+		}
+		q.streaks.forget(hostOf(u))
+	}
+	for _, name := range namesOf(topic, u) {
+		q.alone.forget(name)
+	}
 }

@@ -177,6 +177,37 @@ func TestRestsStarveNoURL(t *testing.T) {
 	}
 }
 
+func TestLastingLimitsRestTheirHostOnlyAtFirst(t *testing.T) {
+	for name, find := range map[string]lookup{"fixed": byName, "signed": signedAnew()} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				var lifted atomic.Bool
+				s := startWith(t, openFunc, find, limiting("20", &lifted))
+				limited := numbered("a.test/limited", 12)
+				for _, topic := range limited {
+					s.enqueue(outbox.Message{Topic: topic})
+				}
+				for i := range 300 {
+					s.enqueue(outbox.Message{Topic: "a.test/healthy"})
+					time.Sleep(3 * time.Second)
+					if got := s.count("a.test/healthy"); i >= 100 && got != i+1 {
+						t.Fatalf("%d of %d healthy messages arrived at once", got, i+1)
+					}
+				}
+
+				// URLs that have accepted a message count again.
+				lifted.Store(true)
+				time.Sleep(time.Minute)
+				lifted.Store(false)
+				publishTo(t, s.hooks, limited[:3]...)
+				if err := publishTo(t, s.hooks, "a.test/healthy")[0]; relay.AskedDelay(err) == 0 {
+					t.Errorf("got %v, want a rest", err)
+				}
+			})
+		})
+	}
+}
+
 func TestLasting429(t *testing.T) {
 	for name, c := range map[string]struct {
 		open constructor

@@ -67,7 +67,7 @@ func (s *urls) record(topic string, u *url.URL, answer *http.Response) error {
 	if tooMany && !s.single && relay.AskedDelay(err) > 0 {
 		return s.limit(topic, u, err)
 	}
-	s.quotas.forget(u)
+	s.quotas.answer(topic, u)
 	switch {
 	case status < 300, status >= 500:
 		return err

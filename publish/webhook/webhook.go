@@ -223,7 +223,8 @@ func New(endpoint string, cfg Config) (*Publisher, error) {
 // at each attempt. The relay's loop calls it too, so use [NewLookup] if it can wait or fail.
 //
 // If three URLs of a host in a row answer 429 with Retry-After, they may share a quota. The whole host
-// then rests for that long, but for 30 seconds at most. After that, its other URLs go first.
+// then rests for that long, but for 30 seconds at most. After that, its other URLs go first. Once one
+// of those gets another answer, the limited URLs cause no further rest until they have accepted a message.
 func NewHosts(endpoint func(topic string) string, cfg Config) (Hosts, error) {
 	p, err := newPublisher(cfg)
 	if err != nil {
