@@ -72,7 +72,8 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 // InTx does not retry. opts may be nil, for the database's default isolation level.
 //
 // If the end of ctx makes InTx or a statement of f fail, the error also matches ctx.Err(). That does not prove a
-// rollback: only the Class of the [*Error] tells. Other errors of f are returned unchanged.
+// rollback: only the Class of the [*Error] tells. After that end, any network error of f counts as such a failure.
+// Other errors of f are returned unchanged.
 //
 // Transactions do not nest. Inside InTx or a handler's transaction, InTx takes a second connection and commits by
 // itself. With a single writer or a pool of one connection, it waits for its own caller. If ctx comes from such a

@@ -121,3 +121,22 @@ func TestHostsTakeTurns(t *testing.T) {
 		s.want("1.test/", 5)
 	})
 }
+
+func TestControlOfOneOfTwoHostsThatTakeTurns(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var calls atomic.Int64
+		s := startWith(t, openFunc, func(ctx context.Context, _ string) (webhook.Endpoint, error) {
+			n := calls.Add(1)
+			if n == 1000 {
+				t.Error("the relay keeps asking for the URL")
+			}
+			return byName(ctx, fmt.Sprint(min(n, 1000)%2, ".test/"))
+		}, byPath)
+		succeed(t, s.operator.Pace(t.Context(), outbox.Scope{Destination: "1.test"}, 1))
+		s.send(1, "acme")
+		s.send(19, "acme")
+		if n := s.count("0.test") + s.count("1.test"); n != 20 {
+			t.Errorf("%d messages arrived, want 20", n)
+		}
+	})
+}

@@ -53,6 +53,10 @@ type target struct {
 	keys []key // empty if the publisher's apply
 }
 
+// stayFor is how long a topic keeps the URL for which its message was recalled. Otherwise a function of [NewHosts] that
+// alternates between hosts would cause recall after recall.
+const stayFor = time.Second
+
 // find returns the target of one attempt. Its errors are classified for the relay.
 func (p *Publisher) find(ctx context.Context, topic string) (target, error) {
 	if p.directory != nil {
@@ -63,6 +67,7 @@ func (p *Publisher) find(ctx context.Context, topic string) (target, error) {
 		return target{}, relay.Permanent(err)
 	}
 	if p.url == nil && !p.locate(ctx, topic, u) { // the topic has moved to a host with other controls
+		p.moved.keep(topic, u, stayFor)
 		return target{}, passthrough.ErrRecalled
 	}
 	return target{url: u}, nil

@@ -177,10 +177,11 @@ type Publisher struct {
 	class     relay.Class
 	client    *http.Client
 	endpoint  func(topic string) (*url.URL, error)
-	url       *url.URL   // nil if it depends on the topic
-	directory *directory // nil without NewLookup
-	locating  sync.Map   // by topic, the *url.URL of a running call of locate
-	own       *transport // nil with Config.Transport
+	url       *url.URL       // nil if it depends on the topic
+	directory *directory     // nil without NewLookup
+	locating  sync.Map       // by topic, the *url.URL of a running call of locate
+	moved     memo[*url.URL] // by topic; see stayFor
+	own       *transport     // nil with Config.Transport
 	closed    atomic.Bool
 }
 
@@ -231,6 +232,9 @@ func NewHosts(endpoint func(topic string) string, cfg Config) (Hosts, error) {
 		return Hosts{}, err
 	}
 	p.endpoint = func(topic string) (*url.URL, error) {
+		if e, ok := p.moved.get(topic); ok {
+			return e.value, nil
+		}
 		text := endpoint(topic)
 		if text == "" {
 			return nil, errors.New("it has no endpoint: name one, or correct the topic, then requeue the message")
