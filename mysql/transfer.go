@@ -38,7 +38,9 @@ func (c charsets) convert() bool { return c.client != c.connection && !c.binary(
 
 func (c charsets) binary() bool { return c.client == "binary" || c.connection == "binary" }
 
-const stopConvertingSQL = `SET SESSION character_set_connection = @@character_set_client`
+// stopConvertingSQL also gives both the same collation, the default one. Early versions of MySQL 8.0 compare an argument
+// in the client's collation, and refuse a mix.
+const stopConvertingSQL = `SET SESSION character_set_connection = @@character_set_client, character_set_client = @@character_set_client`
 
 // transferSQL has a LIMIT, which overrides sql_select_limit.
 const transferSQL = `SELECT ` + charsetColumns + `, CAST(@@character_set_results AS BINARY),
