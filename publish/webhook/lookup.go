@@ -53,32 +53,16 @@ type target struct {
 	keys []key // empty if the publisher's apply
 }
 
-// stayFor is how long a topic keeps the URL for which its message was recalled. Otherwise a function of [NewHosts] that
-// alternates between hosts would cause recall after recall.
-const stayFor = time.Second
-
 // find returns the target of one attempt. Its errors are classified for the relay.
 func (p *Publisher) find(ctx context.Context, topic string) (target, error) {
-	if p.directory != nil {
+	switch {
+	case p.directory != nil:
 		return p.directory.find(ctx, topic)
+	case p.chooser != nil:
+		return p.chooser.find(ctx, topic)
+	default:
+		return target{url: p.url}, nil
 	}
-	u, err := p.endpoint(topic)
-	if err != nil {
-		return target{}, relay.Permanent(err)
-	}
-	if p.url == nil && !p.locate(ctx, topic, u) { // the topic has moved to a host with other controls
-		p.moved.keep(topic, u, stayFor)
-		return target{}, passthrough.ErrRecalled
-	}
-	return target{url: u}, nil
-}
-
-// locate shows the relay the URL that the function of [NewHosts] has returned. It reports whether the relay has applied
-// that host's controls. Calling the function again might give another URL.
-func (p *Publisher) locate(ctx context.Context, topic string, u *url.URL) bool {
-	p.locating.Store(topic, u)
-	defer p.locating.CompareAndDelete(topic, u)
-	return passthrough.Locate(ctx)
 }
 
 // A directory looks endpoints up. It remembers their URLs for Destination and Resume, which cannot wait for a lookup.

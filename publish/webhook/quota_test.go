@@ -170,7 +170,7 @@ func TestRestsStarveNoURL(t *testing.T) {
 			for i := range 5 {
 				time.Sleep(67 * time.Second)
 				s.enqueue(outbox.Message{Topic: "a.test/healthy"})
-				time.Sleep(time.Duration(limited/3) * 33 * time.Second) // each rest, and the time for which the limited URLs yield
+				time.Sleep(time.Duration(limited/3) * 33 * time.Second) // a rest takes 30 s, and the limited URLs wait 3 s more
 				s.want("a.test/healthy", i+1)
 			}
 		})

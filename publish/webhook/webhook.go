@@ -80,6 +80,7 @@ package webhook
 //
 //	publish.go  sending
 //	lookup.go   finding a topic's endpoint
+//	chooser.go  the same, for NewHosts
 //	answer.go   what an HTTP status means
 //	urls.go     what an answer does to later messages
 //	quota.go    when a host's URLs seem to share a quota
@@ -97,7 +98,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -177,11 +177,10 @@ type Publisher struct {
 	class     relay.Class
 	client    *http.Client
 	endpoint  func(topic string) (*url.URL, error)
-	url       *url.URL       // nil if it depends on the topic
-	directory *directory     // nil without NewLookup
-	locating  sync.Map       // by topic, the *url.URL of a running call of locate
-	moved     memo[*url.URL] // by topic; see stayFor
-	own       *transport     // nil with Config.Transport
+	url       *url.URL   // nil if it depends on the topic
+	directory *directory // nil without NewLookup
+	chooser   *chooser   // nil without NewHosts
+	own       *transport // nil with Config.Transport
 	closed    atomic.Bool
 }
 
@@ -224,32 +223,21 @@ func New(endpoint string, cfg Config) (*Publisher, error) {
 // at each attempt. The relay's loop calls it too, so use [NewLookup] if it can wait or fail.
 //
 // If three URLs of a host in a row answer 429 with Retry-After, they may share a quota. The whole host
-// then rests for that long, but for 30 seconds at most. After that, its other URLs go first. Once one
-// of those gets another answer, the limited URLs cause no further rest until they have accepted a message.
+// then rests for that long, but for 30 seconds at most. After that, its other URLs go first. If the host
+// answers one of those without a delay, the limited URLs cause no further rest while they stay limited.
 func NewHosts(endpoint func(topic string) string, cfg Config) (Hosts, error) {
 	p, err := newPublisher(cfg)
 	if err != nil {
 		return Hosts{}, err
 	}
-	p.endpoint = func(topic string) (*url.URL, error) {
-		if e, ok := p.moved.get(topic); ok {
-			return e.value, nil
-		}
-		text := endpoint(topic)
-		if text == "" {
-			return nil, errors.New("it has no endpoint: name one, or correct the topic, then requeue the message")
-		}
-		return parse(text)
-	}
+	p.chooser = &chooser{choose: endpoint}
+	p.endpoint = p.chooser.current
 	return Hosts{p}, nil
 }
 
 // Destination returns the host of the topic's endpoint, or "" if there is none. With [NewLookup], it is the
 // host that a recent attempt has found.
 func (h Hosts) Destination(topic string) string {
-	if u, ok := h.locating.Load(topic); ok {
-		return hostOf(u.(*url.URL))
-	}
 	u, err := h.endpoint(topic)
 	if err != nil {
 		return ""
