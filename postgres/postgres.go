@@ -14,7 +14,8 @@
 // Every statement is written for READ COMMITTED, and the engine's transactions ask for
 // it. Once Check has seen a stricter default, single statements get such a transaction
 // too. So do they once Check has seen a bytea_output or DateStyle that the driver cannot read;
-// the transaction then sets both for itself. A relay calls Check when it starts.
+// the transaction then sets both for itself, at the cost of four more round trips. That concerns pgdriver,
+// and pgx in its modes exec and simple_protocol. A relay calls Check when it starts.
 //
 // # Query plans
 //

@@ -12,6 +12,8 @@ import (
 // This file warns if another relay of the outbox publishes to another kind of broker. Each relay names its kinds in
 // its confirmation, and compares them with the others' when it starts. If they differ, it asks the others to confirm
 // again, so that they notice too. Relays that agree thus never have to look again.
+//
+// A relay with Config.UntilEmpty or without heartbeats warns at its start, but the others may miss it.
 
 // brokersOf returns the kinds of broker behind p, or nil if it knows none.
 func brokersOf(p Publisher) control.Brokers {
