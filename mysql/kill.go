@@ -111,7 +111,7 @@ type killing struct {
 func (k killing) Connect(ctx context.Context) (driver.Conn, error) {
 	inner, err := k.Connector.Connect(ctx)
 	conn, ok := inner.(driverConn)
-	if !ok {
+	if err != nil || !ok {
 		return inner, err
 	}
 	t := tagSession(ctx, conn)

@@ -32,7 +32,7 @@ type retiring struct {
 func (r *retiring) Connect(ctx context.Context) (driver.Conn, error) {
 	inner, err := r.Connector.Connect(ctx)
 	conn, ok := inner.(driverConn)
-	if !ok {
+	if err != nil || !ok {
 		return inner, err
 	}
 	return &retiringConn{driverConn: conn, db: r.db}, nil
@@ -77,7 +77,7 @@ func (c *retiringConn) QueryContext(ctx context.Context, query string, args []dr
 func (c *retiringConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	inner, err := c.driverConn.PrepareContext(ctx, query)
 	stmt, ok := inner.(driverStmt)
-	if !ok {
+	if err != nil || !ok {
 		return inner, c.note(err)
 	}
 	return retiringStmt{stmt, c}, nil
