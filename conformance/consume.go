@@ -263,13 +263,16 @@ type slowCommit struct {
 // Begin implements [dialect.Beginner].
 func (d *slowCommit) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*sql.Tx, driver.Tx, error) {
 	tx, end, err := dialect.Begin(ctx, d.Dialect, db, opts)
+	if err != nil {
+		return nil, nil, err
+	}
 	return tx, ending{end, func() error {
 		d.gate.pass(ctx)
 		if d.fails {
 			return errKilled
 		}
 		return end.Commit()
-	}}, err
+	}}, nil
 }
 
 // ending is a transaction's end with another Commit.

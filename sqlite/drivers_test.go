@@ -68,7 +68,10 @@ func (likeMattn) Driver() driver.Driver { return nil }
 
 func (dsn likeMattn) Connect(context.Context) (driver.Conn, error) {
 	conn, err := new(modernc.Driver).Open(string(dsn))
-	return mattnConn{conn}, mattnError(err)
+	if err != nil {
+		return nil, mattnError(err)
+	}
+	return mattnConn{conn}, nil
 }
 
 type mattnConn struct{ driver.Conn }

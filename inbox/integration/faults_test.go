@@ -124,7 +124,10 @@ type faultyConn struct {
 
 func (c *faultyConn) Begin() (driver.Tx, error) {
 	tx, err := c.Conn.Begin() //nolint:staticcheck // the form every driver has
-	return &faultyTx{tx, c}, err
+	if err != nil {
+		return nil, err
+	}
+	return &faultyTx{tx, c}, nil
 }
 
 // BeginTx implements [driver.ConnBeginTx], which isolation levels require.
@@ -134,7 +137,10 @@ func (c *faultyConn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver
 		return c.Begin()
 	}
 	tx, err := b.BeginTx(ctx, opts)
-	return &faultyTx{tx, c}, err
+	if err != nil {
+		return nil, err
+	}
+	return &faultyTx{tx, c}, nil
 }
 
 // IsValid keeps a broken connection from going back to the pool.

@@ -140,7 +140,10 @@ type beforeCommit struct {
 
 func (d beforeCommit) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*sql.Tx, driver.Tx, error) {
 	tx, err := db.BeginTx(ctx, opts)
-	return tx, observedTx{tx, d.call}, err
+	if err != nil {
+		return nil, nil, err
+	}
+	return tx, observedTx{tx, d.call}, nil
 }
 
 type observedTx struct {

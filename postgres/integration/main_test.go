@@ -90,5 +90,8 @@ type foreign struct{ driver.Connector }
 
 func (f foreign) Connect(ctx context.Context) (driver.Conn, error) {
 	c, err := f.Connector.Connect(ctx)
-	return struct{ driver.Conn }{c}, err
+	if err != nil {
+		return nil, err
+	}
+	return struct{ driver.Conn }{c}, nil
 }

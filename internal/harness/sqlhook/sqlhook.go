@@ -6,6 +6,8 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
+	"runtime/debug"
 
 	"github.com/outbox-suite/outbox/internal/pool"
 )
@@ -83,7 +85,15 @@ type tapConn struct {
 // Raw returns the underlying driver connection.
 func (c *tapConn) Raw() driver.Conn { return c.conn }
 
-func (c *tapConn) step(s Statement, do func() error) error {
+// step runs do between the hooks. It returns a panic as an error: package sql would keep the transaction
+// locked, so a deferred rollback would wait forever and nobody would see the panic.
+func (c *tapConn) step(s Statement, do func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			c.lost = true
+			err = fmt.Errorf("panic in the driver or a hook: %v\n%s", p, debug.Stack())
+		}
+	}()
 	s.InTx = c.tx != nil
 	if c.hooks.Before != nil {
 		if err := c.hooks.Before(s); err != nil {
@@ -91,13 +101,32 @@ func (c *tapConn) step(s Statement, do func() error) error {
 			return err
 		}
 	}
-	err := do()
+	err = do()
 	if c.hooks.After != nil && !errors.Is(err, driver.ErrSkip) {
 		told := c.hooks.After(s, err)
 		c.lost = c.lost || (err == nil && told != nil)
 		err = told
 	}
 	return err
+}
+
+// acquire is step for a statement that opens something. If a hook then fails the statement, acquire releases that.
+// It never touches a value that came with the driver's error, which may be a typed nil.
+func acquire[T any](c *tapConn, s Statement, open func() (T, error), release func(T) error) (T, error) {
+	var value, none T
+	opened := false
+	err := c.step(s, func() (err error) {
+		value, err = open()
+		opened = err == nil
+		return err
+	})
+	if err == nil {
+		return value, nil
+	}
+	if opened {
+		_ = release(value)
+	}
+	return none, err
 }
 
 // Close implements [driver.Conn]: it closes the connection for good.
@@ -116,21 +145,13 @@ func (c *tapConn) Begin() (driver.Tx, error) {
 
 // BeginTx implements [driver.ConnBeginTx].
 func (c *tapConn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, error) {
-	var tx driver.Tx
-	begun := false // on error, a driver may return a typed nil tx
-	err := c.step(Statement{Ctx: ctx, Kind: "begin"}, func() (err error) {
+	tx, err := acquire(c, Statement{Ctx: ctx, Kind: "begin"}, func() (driver.Tx, error) {
 		if b, ok := c.conn.(driver.ConnBeginTx); ok {
-			tx, err = b.BeginTx(ctx, opts)
-		} else {
-			tx, err = c.conn.Begin() //nolint:staticcheck // such a driver has no BeginTx
+			return b.BeginTx(ctx, opts)
 		}
-		begun = err == nil
-		return err
-	})
+		return c.conn.Begin() //nolint:staticcheck // such a driver has no BeginTx
+	}, driver.Tx.Rollback)
 	if err != nil {
-		if begun {
-			_ = tx.Rollback()
-		}
 		return nil, err
 	}
 	c.tx = ctx
@@ -198,20 +219,13 @@ func (s *tapStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (re
 }
 
 // QueryContext implements [driver.StmtQueryContext].
-func (s *tapStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (rows driver.Rows, err error) {
-	err = s.c.step(Statement{Ctx: ctx, Kind: "query", SQL: s.query, Args: args, Prepared: true}, func() (err error) {
+func (s *tapStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
+	return acquire(s.c, Statement{Ctx: ctx, Kind: "query", SQL: s.query, Args: args, Prepared: true}, func() (driver.Rows, error) {
 		if q, ok := s.Stmt.(driver.StmtQueryContext); ok {
-			rows, err = q.QueryContext(ctx, args)
-		} else {
-			rows, err = s.Query(values(args))
+			return q.QueryContext(ctx, args)
 		}
-		return err
-	})
-	if err != nil && rows != nil {
-		_ = rows.Close()
-		rows = nil
-	}
-	return rows, err
+		return s.Query(values(args))
+	}, driver.Rows.Close)
 }
 
 // CheckNamedValue implements [driver.NamedValueChecker].
@@ -244,20 +258,14 @@ func (c *tapConn) ExecContext(ctx context.Context, query string, args []driver.N
 }
 
 // QueryContext implements [driver.QueryerContext].
-func (c *tapConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (rows driver.Rows, err error) {
+func (c *tapConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	q, ok := c.conn.(driver.QueryerContext)
 	if !ok {
 		return nil, driver.ErrSkip
 	}
-	err = c.step(Statement{Ctx: ctx, Kind: "query", SQL: query, Args: args}, func() (err error) {
-		rows, err = q.QueryContext(ctx, query, args)
-		return err
-	})
-	if err != nil && rows != nil {
-		_ = rows.Close()
-		rows = nil
-	}
-	return rows, err
+	return acquire(c, Statement{Ctx: ctx, Kind: "query", SQL: query, Args: args}, func() (driver.Rows, error) {
+		return q.QueryContext(ctx, query, args)
+	}, driver.Rows.Close)
 }
 
 // CheckNamedValue implements [driver.NamedValueChecker].
