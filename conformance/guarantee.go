@@ -62,7 +62,7 @@ var guarantees = []guarantee{
 	}},
 	{"9. Progress", []string{
 		"Relay/CrashingMessageDiesAlone", "Relay/HangingMessagesStopNoOthers", "Relay/QuietTenantsPass", "Relay/SickMessagesStopNoOthers",
-		"Relay/SickRelayGivesUpItsLanes", "Store/OtherErrorsAreNoLimit",
+		"Relay/SickRelayGivesUpItsLanes", "Settle/WaitsForNoProducer", "Store/OtherErrorsAreNoLimit",
 	}},
 	{"10. Handled once, in order", []string{"Consumer", "Failover", "Receiver"}},
 	{"11. Control", []string{

@@ -37,7 +37,7 @@ func Scenarios() []Scenario {
 		poisonAhead, badRoute, corruptHeaders, backoffGrows, backoffSurvivesRestart,
 		retriesFollowOneSchedule, backoffCountsFromFailure,
 		outageConsumesNoAttempts, outageOfOneDestination, outageInMidBatch, slowTopic,
-		sickMessages, hangingMessages, crashingMessage, sickRelay, quietTenantsPass,
+		sickMessages, hangingMessages, crashingMessage, sickRelay, quietTenantsPass, settlesBesideProducer,
 		gracefulStop, backToWork, laneMoves, claimableAtOnce, readsIntoRoom, delayed, delayedTwin,
 		slowPublish, killedBesideSlow,
 		fenceHoldsTheLane,

@@ -97,6 +97,46 @@ func (s *watermarkStore) Ready(ctx context.Context, db dialect.DB, lane int, aft
 	return rows, err
 }
 
+// TestWaitingSettleIsFound checks that a scenario fails a store that waits for open producers, and names the call.
+func TestWaitingSettleIsFound(t *testing.T) {
+	level.Long(t, "runs a scenario on a broken store")
+	found := target(t, containers.Servers(t, "postgres")[0])
+	found.Dialect = waiting{postgres.New()}
+	found.Patience = 5 * time.Second
+	report, err := conformance.Check(t.Context(), found, conformance.Options{Match: regexp.MustCompile("^Settle/WaitsForNoProducer$")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "a settle of a held message beside a producer's open transaction"
+	if failed := report.Failed(); len(failed) != 1 || !strings.Contains(failed[0].Got, want) {
+		t.Errorf("got %+v, want a failure that names %s", report.Results, want)
+	}
+}
+
+// waiting is a faulty dialect whose stores wait for all open producers before they hold a message.
+type waiting struct{ dialect.Dialect }
+
+// Bind implements [dialect.Dialect].
+func (w waiting) Bind(tables dialect.Tables) (dialect.Store, error) {
+	store, err := w.Dialect.Bind(tables)
+	return waitingStore{store, dialect.Expand("DO $$ BEGIN LOCK TABLE {ready} IN SHARE MODE; END $$", tables, quote)}, err
+}
+
+type waitingStore struct {
+	dialect.Store
+	lock string
+}
+
+// Settle implements [dialect.Turn].
+func (s waitingStore) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, outcome dialect.Settlement) (bool, error) {
+	if len(outcome.Hold) > 0 {
+		if _, err := db.ExecContext(ctx, s.lock); err != nil {
+			return false, err
+		}
+	}
+	return s.Store.Settle(ctx, db, lease, ttl, outcome)
+}
+
 // TestLooseFenceIsFound checks that the fence scenario fails a store that reads the lease
 // without locking it.
 func TestLooseFenceIsFound(t *testing.T) {
