@@ -139,19 +139,23 @@ func (o *Outbox) wrap(op string, err error) error {
 		return nil
 	}
 	if errors.Is(err, engine.ErrLacks) { // the database had no part in it
-		return fmt.Errorf("%s (%s): %w", op, o.engine().Dialect.Name(), err)
+		return fmt.Errorf("%s (%s): %w", op, o.Dialect().Name(), err)
 	}
-	return shell.AddressError(&Error{Op: op, Engine: o.engine().Dialect.Name(), Class: o.engine().Dialect.Classify(err), Err: err}, shell.Selector(o.tables))
+	return o.wrapAs(op, o.Dialect().Classify(err), err)
 }
 
 // wrapTx is like wrap, for the beginning or the commit of a transaction under ctx.
 func (o *Outbox) wrapTx(ctx context.Context, op string, err error) error {
-	d := o.Dialect()
-	e := &Error{Op: op, Engine: d.Name(), Class: d.Classify(err), Err: sqltx.MatchContext(ctx, d, err)}
+	class := o.Dialect().Classify(err)
 	if errors.Is(err, sql.ErrTxDone) {
-		e.Class = dialect.Other // no commit was sent, so the outcome is known even if ctx has ended
+		class = dialect.Other // no commit was sent, so the outcome is known even if ctx has ended
 	}
-	return shell.AddressError(e, shell.Selector(o.tables))
+	return o.wrapAs(op, class, sqltx.MatchContext(ctx, o.Dialect(), err))
+}
+
+// wrapAs returns an [*Error] of the given class. Any command in its text selects this outbox.
+func (o *Outbox) wrapAs(op string, class dialect.Class, err error) error {
+	return shell.AddressError(&Error{Op: op, Engine: o.Dialect().Name(), Class: class, Err: err}, shell.Selector(o.tables))
 }
 
 // ErrMoved means that the outbox has moved to another database, or is moving there. The
