@@ -72,11 +72,7 @@ func TestConformanceOddOptions(t *testing.T) {
 
 func target(t *testing.T, server *containers.Server) conformance.Target {
 	t.Helper()
-	port := "1521"
-	if isStandIn(server.DSN) {
-		port = "5432"
-	}
-	target := enginetest.Target(engine, server, server.DSN, port)
+	target := enginetest.Target(engine, server, server.DSN, "1521")
 	target.As, target.Place = as(t, server), place(server, "conformance_", "outbox")
 	for _, zone := range []string{"'+00:00'", "'Europe/Berlin'", "'America/New_York'", "'Asia/Tokyo'"} {
 		target.Zones = append(target.Zones, func(context.Context) (*sql.DB, error) { return open(server.DSN, "TIME_ZONE = "+zone) })

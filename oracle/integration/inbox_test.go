@@ -9,7 +9,7 @@ import (
 
 // TestBatchCost runs in the gate, unlike TestStore.
 func TestBatchCost(t *testing.T) {
-	f := unmigrated(t, standInDSN(t))
+	f := unmigrated(t, standIn(t).DSN())
 	f.Migrate()
 	f.CheckBatchCost()
 }

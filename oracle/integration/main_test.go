@@ -177,9 +177,9 @@ func failures(refs []dialect.Ref) (list []dialect.Failure) {
 
 func TestMain(m *testing.M) {
 	status := enginetest.Main(m, engine)
-	if standIn.drop != nil {
-		if err := standIn.drop(context.Background()); err != nil {
-			fmt.Fprintln(os.Stderr, "drop the stand-in's database:", err)
+	if started.server != nil {
+		if err := started.server.Close(context.Background()); err != nil {
+			fmt.Fprintln(os.Stderr, "close the stand-in:", err)
 			status = 1
 		}
 	}
@@ -192,6 +192,6 @@ func onEachServer(t *testing.T, test func(t *testing.T, server *containers.Serve
 	t.Run("oracle", func(t *testing.T) { enginetest.EachServer(t, "oracle", test) })
 	t.Run("standin", func(t *testing.T) {
 		level.Long(t, "runs on the stand-in, which rewrites each statement")
-		test(t, &containers.Server{Engine: "oracle-standin", DSN: standInDSN(t)})
+		test(t, &containers.Server{Engine: "oracle-standin", DSN: standIn(t).DSN()})
 	})
 }

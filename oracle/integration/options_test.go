@@ -31,8 +31,8 @@ func TestOptions(t *testing.T) {
 			"All":             {settings: oddSession},
 		} {
 			t.Run(name, func(t *testing.T) {
-				if c.options != nil || strings.Contains(strings.Join(c.settings, " "), "NLS_") {
-					needsOracle(t, server.DSN, "it has neither go-ora's options nor NLS settings")
+				if strings.Contains(strings.Join(c.settings, " "), "NLS_") {
+					needsOracle(t, server.DSN, "it has no NLS settings")
 				}
 				f := unmigrated(t, with(server.DSN, c.options...))
 				db, err := openRetrying(f.DSN, c.settings...)

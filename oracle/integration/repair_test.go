@@ -8,10 +8,11 @@ import (
 	"testing"
 	"time"
 
+	goora "github.com/sijms/go-ora/v2"
+
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/testing/standin/ora"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
@@ -128,7 +129,7 @@ func TestForeignKey(t *testing.T) {
 // TestSurroundings runs Inspect on a standby, on a pool that does not come from Open, and with a row policy. Only the
 // stand-in can set these up in one statement.
 func TestSurroundings(t *testing.T) {
-	f := unmigrated(t, standInDSN(t))
+	f := unmigrated(t, standIn(t).DSN())
 	t.Run("Standby", func(t *testing.T) {
 		f := f.in(t)
 		f.DB = f.open(f.DSN, "READ_ONLY = TRUE")
@@ -138,7 +139,7 @@ func TestSurroundings(t *testing.T) {
 	f.Migrate()
 	t.Run("OtherPool", func(t *testing.T) {
 		f := f.in(t)
-		f.DB = sql.OpenDB(ora.Connector{DSN: f.DSN})
+		f.DB = sql.OpenDB(goora.NewConnector(f.DSN))
 		defer f.DB.Close()
 		f.DB.SetMaxOpenConns(1)
 		f.Says(f.Inspect().Warnings, "oracle.Open")

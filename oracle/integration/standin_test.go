@@ -1,9 +1,6 @@
 package integration_test
 
 import (
-	"context"
-	"database/sql"
-	"database/sql/driver"
 	"fmt"
 	"os"
 	"reflect"
@@ -13,36 +10,34 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/need"
-	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/standin/ora"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
-	"github.com/outbox-suite/outbox/oracle"
-	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 
-var standIn struct {
-	once sync.Once
-	dsn  string
-	drop func(context.Context) error
-	err  error
+// started is the stand-in, once a test has asked for it.
+var started struct {
+	once   sync.Once
+	server *ora.Server
+	err    error
 }
 
-// standInDSN returns the stand-in's database, which the first call creates.
-func standInDSN(t *testing.T) string {
+// standIn returns the stand-in, which the first call starts.
+func standIn(t *testing.T) *ora.Server {
 	t.Helper()
 	servers := strings.Fields(os.Getenv("OUTBOX_TEST_POSTGRES_DSN"))
 	if len(servers) == 0 {
 		need.Missing(t, "oracle-standin", "name a superuser of PostgreSQL 15 or newer in OUTBOX_TEST_POSTGRES_DSN")
 	}
-	standIn.once.Do(func() { standIn.dsn, standIn.drop, standIn.err = ora.Create(t.Context(), servers[0]) })
-	if standIn.err != nil {
-		t.Fatal(standIn.err)
+	started.once.Do(func() { started.server, started.err = ora.Start(t.Context(), servers[0]) })
+	if started.err != nil {
+		t.Fatal(started.err)
 	}
-	return standIn.dsn
+	return started.server
 }
 
-func isStandIn(dsn string) bool { return strings.HasPrefix(dsn, "postgres") }
+func isStandIn(dsn string) bool { return dsns.Parse(dsn).Path == "/"+ora.Service }
 
 // needsOracle skips a test on the stand-in.
 func needsOracle(t *testing.T, dsn, reason string) {
@@ -52,62 +47,28 @@ func needsOracle(t *testing.T, dsn, reason string) {
 	}
 }
 
-// open is oracle.Open for either kind of server. It alters each session with settings.
-func open(dsn string, settings ...string) (*sql.DB, error) {
-	connector, err := connectorOf(dsn)
-	if err != nil {
-		return nil, err
-	}
-	return guard.Pool(altered{connector, settings}, oracle.New()), nil
-}
-
-func connectorOf(dsn string) (driver.Connector, error) {
-	if isStandIn(dsn) {
-		return ora.Connector{DSN: dsn, Dial: dial}, nil
-	}
-	return ownConnector(dsn)
-}
-
-// ownConnector returns a pointer to the connector that oracle.Open wraps in its guard.
-func ownConnector(dsn string) (driver.Connector, error) {
-	db, err := oracle.Open(dsn)
-	if err != nil {
-		return nil, err
-	}
-	inner := reflect.ValueOf(*peek.Field[driver.Connector](db, "connector")).FieldByName("Connector").Elem()
-	own := reflect.New(inner.Type())
-	own.Elem().Set(inner)
-	return own.Interface().(driver.Connector), db.Close()
-}
-
-var dial = guard.Dialer{}.DialContext
-
-// altered connects and alters each session.
-type altered struct {
-	driver.Connector
-	settings []string
-}
-
-// Connect implements [driver.Connector].
-func (a altered) Connect(ctx context.Context) (driver.Conn, error) {
-	conn, err := a.Connector.Connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, setting := range a.settings {
-		if strings.Contains(setting, "=") {
-			setting = "SET " + setting
+// watch returns a function that lists the statements that the stand-in has executed since watch was called.
+// It omits the query with which go-ora begins each session.
+func watch(t *testing.T) (executed func() []string) {
+	t.Helper()
+	var mu sync.Mutex
+	var list []string
+	t.Cleanup(standIn(t).Watch(func(text string) {
+		mu.Lock()
+		defer mu.Unlock()
+		if text != "SELECT SYSTIMESTAMP FROM DUAL" {
+			list = append(list, text)
 		}
-		if _, err := conn.(driver.ExecerContext).ExecContext(ctx, "ALTER SESSION "+setting, nil); err != nil { //nolint:forcetypeassert // the driver's
-			_ = conn.Close()
-			return nil, err
-		}
+	}))
+	return func() []string {
+		mu.Lock()
+		defer mu.Unlock()
+		return list
 	}
-	return conn, nil
 }
 
 func TestKeyStatements(t *testing.T) {
-	f := unmigrated(t, standInDSN(t))
+	f := unmigrated(t, standIn(t).DSN())
 	f.Migrate()
 	t.Chdir("..") // the grammar check reads the engine's testdata
 	storetest.Golden(t, "key.sql", f.KeyStatements())
@@ -121,12 +82,9 @@ func TestBuiltStatements(t *testing.T) {
 		"call.sql":   (*fixture).CallStatements,
 	} {
 		t.Run(file, func(t *testing.T) {
-			f := unmigrated(t, standInDSN(t))
+			f := unmigrated(t, standIn(t).DSN())
 			f.Migrate()
-			var list []string
-			f.DB = guard.Pool(ora.Connector{DSN: f.DSN, Dial: dial, Executed: func(text string) { list = append(list, text) }}, oracle.New())
-			defer f.DB.Close()
-			executed := func() []string { return list }
+			executed := watch(t)
 			t.Chdir("..") // the grammar check reads the engine's testdata
 			storetest.Golden(t, file, record(f, executed))
 		})
@@ -140,12 +98,9 @@ func TestEveryStatementIsExecuted(t *testing.T) {
 	repeats := regexp.MustCompile(`(, :|, \(:, :\))+| /\*\+ DISABLE_PARALLEL_DML \*/`)
 	bind := regexp.MustCompile(`:\d+`)
 	shape := func(text string) string { return repeats.ReplaceAllString(bind.ReplaceAllString(text, ":"), "") }
-	executed := map[string]bool{"COMMIT": true} // Migrate commits through the driver
 
-	f := unmigrated(t, standInDSN(t))
-	connector := ora.Connector{DSN: f.DSN, Dial: dial, Executed: func(text string) { executed[shape(text)] = true }}
-	f.DB = guard.Pool(connector, oracle.New())
-	defer f.DB.Close()
+	f := unmigrated(t, standIn(t).DSN())
+	list := watch(t)
 	f.Migrate()
 	for _, operations := range []func(){f.everything, f.CheckLongExcept, f.CheckRequeue, f.CheckRevisions, f.CheckContent, f.CheckViews, f.CheckRoster, f.CheckLostID} {
 		operations()
@@ -165,14 +120,15 @@ func TestEveryStatementIsExecuted(t *testing.T) {
 	f.Inspect()
 	_, err := f.Store.Poll(t.Context(), f.DB, "me", 1)
 	f.OK(err)
-	f.DB = guard.Pool(altered{connector, []string{parallelDML, ignoreHints}}, oracle.New())
-	defer f.DB.Close()
+	f.DB = f.open(f.DSN, parallelDML, ignoreHints)
 	f.CheckRoster()
 	owner := unqualified.as("s" + storetest.Random()) // it has no tables, so it looks for its own synonyms
-	connector.DSN = owner.DSN
-	owner.DB = guard.Pool(connector, oracle.New())
-	defer owner.DB.Close()
 	owner.Inspect()
+
+	executed := map[string]bool{"COMMIT": true} // Migrate commits through the driver
+	for _, text := range list() {
+		executed[shape(text)] = true
+	}
 	for name, text := range f.statements() {
 		if !executed[shape(text)] {
 			t.Errorf("%s was not executed", name)
@@ -201,7 +157,7 @@ func (f *fixture) statements() map[string]string {
 }
 
 func TestReadsRefuseStandby(t *testing.T) {
-	f := unmigrated(t, standInDSN(t))
+	f := unmigrated(t, standIn(t).DSN())
 	f.Migrate()
 	f.CheckReadsRefuse(f.open(f.DSN, "READ_ONLY = TRUE"), "connect to the primary")
 }

@@ -63,7 +63,7 @@ func (f *fixture) deferredSegments() {
 
 // TestSerializableInserts shows what a producer at SERIALIZABLE must retry.
 func TestSerializableInserts(t *testing.T) {
-	f := unmigrated(t, standInDSN(t))
+	f := unmigrated(t, standIn(t).DSN())
 	f.migrateTo(4, true)
 	for _, rows := range []int{1, 1000} { // one row creates a segment, and many split an index block
 		f.DB = f.open(f.DSN, serializable)
@@ -91,7 +91,7 @@ func TestSerializableInserts(t *testing.T) {
 
 // TestParallelDML checks that the store leaves sessions as they are, unless the server ignores hints.
 func TestParallelDML(t *testing.T) {
-	f := unmigrated(t, standInDSN(t))
+	f := unmigrated(t, standIn(t).DSN())
 	f.Migrate()
 	enabled := func(db *sql.DB) bool {
 		tx, err := db.BeginTx(t.Context(), nil)
@@ -155,7 +155,7 @@ func TestTemporaryTable(t *testing.T) {
 
 // TestPublicSynonyms checks that the store never uses another outbox's table in place of a missing one.
 func TestPublicSynonyms(t *testing.T) {
-	other := unmigrated(t, standInDSN(t))
+	other := unmigrated(t, standIn(t).DSN())
 	other.Tables.Prefix = "p" + storetest.Random()
 	other.Bind()
 	other.Migrate()
@@ -182,7 +182,7 @@ func TestPublicSynonyms(t *testing.T) {
 }
 
 func TestSynonymsOfMissingTables(t *testing.T) {
-	admin := unmigrated(t, standInDSN(t))
+	admin := unmigrated(t, standIn(t).DSN())
 	owner := admin.as("s" + storetest.Random())
 	owner.Tables.Schema = ""
 	owner.Bind()

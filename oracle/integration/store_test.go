@@ -16,7 +16,7 @@ import (
 var engine = &storetest.Engine{
 	Dialect: oracle.New(),
 	Quote:   quote,
-	Open:    func(dsn string) (*sql.DB, error) { return open(dsn) },
+	Open:    oracle.Open,
 	Words: []string{
 		"{now}", "SYS_EXTRACT_UTC(SYSTIMESTAMP)", "{past}", "TIMESTAMP '2001-01-01 00:00:00'", "{nobody}", "NULL",
 		"{scheduled}", "1", "{retry}", "2", "{held}", "3", "{dead}", "4", "{payload}", "payload, payload_empty", "{from nothing}", "FROM DUAL",

@@ -14,7 +14,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/harness/bench"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/level"
-	"github.com/outbox-suite/outbox/oracle"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -45,7 +44,6 @@ func TestMain(m *testing.M) {
 			Engine{Scheme: "acme", Dialect: acme{sqlite.New()}, Open: sqlite.Open, Embedded: true},
 			Engine{Scheme: cmp.Or(os.Getenv("LEAKY_SCHEME"), "leaky"), Dialect: acme{sqlite.New()}, Open: openLeaky},
 			Engine{Scheme: "bare", Dialect: bare{acme{sqlite.New()}}, Open: sqlite.Open, Embedded: true},
-			Engine{Scheme: "ora+postgres", Dialect: oracle.New(), Open: openOracleStandIn},
 		)
 	}
 	_ = os.Setenv(isMain, "1")

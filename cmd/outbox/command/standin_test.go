@@ -3,7 +3,6 @@ package command
 import (
 	"context"
 	"crypto/rand"
-	"database/sql"
 	"fmt"
 	"os"
 	"strings"
@@ -19,11 +18,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/need"
 	"github.com/outbox-suite/outbox/internal/testing/standin/ora"
 	"github.com/outbox-suite/outbox/internal/testing/standin/tds"
+	"github.com/outbox-suite/outbox/oracle"
 )
-
-func openOracleStandIn(dsn string) (*sql.DB, error) {
-	return sql.OpenDB(ora.Connector{DSN: strings.TrimPrefix(dsn, "ora+")}), nil
-}
 
 func postgresFor(t *testing.T, standIn string) string {
 	t.Helper()
@@ -47,12 +43,15 @@ func sqlserverStandIn(t *testing.T) (dsn string) {
 // oracleStandIn returns the DSN of an ordinary user.
 func oracleStandIn(t *testing.T) (dsn string) {
 	t.Helper()
-	dsn, drop, err := ora.Create(t.Context(), postgresFor(t, "oracle-standin"))
+	server, err := ora.Start(t.Context(), postgresFor(t, "oracle-standin"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = drop(context.Background()) })
-	admin := sql.OpenDB(ora.Connector{DSN: dsn})
+	t.Cleanup(func() { _ = server.Close(context.Background()) })
+	admin, err := oracle.Open(server.DSN())
+	if err != nil {
+		t.Fatal(err)
+	}
 	user := "U" + rand.Text()
 	exec := func(format string) {
 		if _, err := admin.ExecContext(context.Background(), fmt.Sprintf(format, user)); err != nil {
@@ -65,8 +64,7 @@ func oracleStandIn(t *testing.T) (dsn string) {
 		exec("DROP USER %q CASCADE")
 		_ = admin.Close()
 	})
-	_, rest, _ := strings.Cut(dsns.WithUser(dsn, user, "secret"), ":")
-	return "ora+postgres:" + rest
+	return dsns.WithUser(server.DSN(), user, "secret")
 }
 
 // onStandIns runs a test on an empty database of each stand-in.

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -19,7 +20,7 @@ type batch struct {
 	added    map[string]string // these join prepared if the batch succeeds
 }
 
-func (c *conn) newBatch(ctx context.Context) batch {
+func (c *session) newBatch(ctx context.Context) batch {
 	return batch{c.pg.StartPipeline(ctx), c.prepared, make(map[string]string)}
 }
 
@@ -46,7 +47,9 @@ func (b batch) run() (results []*pgconn.Result, err error) {
 		var answer any
 		switch answer, err = b.pipeline.GetResults(); answer := answer.(type) {
 		case *pgconn.ResultReader:
+			fields := slices.Clone(answer.FieldDescriptions())
 			result := answer.Read()
+			result.FieldDescriptions = fields // Read omits them if there are no rows
 			results, err = append(results, result), result.Err
 		case *pgconn.PipelineSync:
 			maps.Copy(b.prepared, b.added)

@@ -1,14 +1,14 @@
 package ora
 
 import (
-	"context"
-	"database/sql/driver"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/sijms/go-ora/v2/network"
+
+	"github.com/outbox-suite/outbox/internal/testing/standin/ora/tns"
 )
 
 // codes maps SQLSTATEs to ORA numbers. All others become ORA-00900, an invalid statement.
@@ -18,6 +18,7 @@ var codes = map[string]int{
 	"23514": 2290,  // check
 	"25001": 1453,  // SET TRANSACTION is not first
 	"25006": 16000, // read-only
+	"28000": 1045,  // no privilege to log in
 	"28P01": 1017,  // wrong password
 	"3F000": 942,   // no such schema
 	"40001": 8177,  // cannot serialize
@@ -39,25 +40,17 @@ var codes = map[string]int{
 // tooLarge is the name prefix of the check constraints that imitate the length limit of a RAW column.
 const tooLarge = "too_large_"
 
-func ora(code int, text string) error {
-	err := network.NewOracleError(code)
-	err.ErrMsg = fmt.Sprintf("ORA-%05d: %s", code, text)
-	return err
+func ora(code int, text string) error { return &tns.Error{Code: code, Text: text} }
+
+// concernsRow reports whether only a row's values have caused an error, so that the rest of an array runs.
+func concernsRow(e *tns.Error) bool {
+	return slices.Contains([]int{1, 1400, 2290, 2292, 12899, 20000}, e.Code)
 }
 
-func isCode(err error, code int) bool {
-	e, ok := errors.AsType[*network.OracleError](err)
-	return ok && e.ErrCode == code
-}
-
-// oracleError returns what go-ora would report in place of err.
+// oracleError returns what Oracle would report in place of err. An error of the connection to PostgreSQL stays as it is.
 func oracleError(err error) error {
 	var pg *pgconn.PgError
 	switch {
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return network.NewOracleError(1013)
-	case errors.Is(err, pgconn.ErrConnClosed):
-		return driver.ErrBadConn
 	case !errors.As(err, &pg):
 		return err
 	case pg.Code == "23505" && pg.SchemaName == "pg_catalog": // concurrent DDL

@@ -50,7 +50,7 @@ func translatePLSQL(text string) (statement, bool) {
 		}, true
 	}
 	if m := call.FindStringSubmatch(text); m != nil {
-		return statement{verb: "SELECT", text: "SELECT " + both(m[1]), binds: 1 + strings.Count(m[1], ":")}, true
+		return statement{verb: "SELECT", returns: true, text: "SELECT " + both(m[1]), binds: 1 + strings.Count(m[1], ":")}, true
 	}
 	if m := packaged.FindStringSubmatch(text); m != nil {
 		return statement{verb: "CALL", text: "CALL " + both(m[1]), binds: strings.Count(m[1], ":")}, true

@@ -1,33 +1,36 @@
 // Package ora executes Oracle statements on PostgreSQL 15 or newer, for tests.
 //
-// Its driver translates the text of each statement. It behaves as go-ora and Oracle do
-// where the dialect relies on them:
+// It listens on a local port, where package [tns] speaks to the real go-ora. So the driver logs in, encodes every argument
+// and decodes every result. The stand-in translates the text of each statement. It behaves as Oracle does where the
+// dialect relies on that:
 //
-//   - Slices are array binds, and the rows after a failed one still run.
-//   - Numbers come back as text, and an empty value is NULL.
-//   - Errors have ORA numbers, and a failed statement undoes only itself.
-//   - DDL commits, and BeginTx refuses options.
+//   - The first write or lock begins a transaction, and so does a query at SERIALIZABLE.
+//   - An empty value is NULL, and a RAW holds 2,000 bytes.
+//   - Errors have ORA numbers. A failed statement undoes only itself, and the rows of an array after a failed one still run.
+//   - DDL commits.
 //   - A user owns a schema of the same name, and sees only what was granted.
 //   - Segments are deferred. At SERIALIZABLE, an insert fails if it creates one or splits an index.
 //   - With parallel DML, a transaction cannot touch a table again that it has changed.
 //   - A function's PL/SQL becomes PL/pgSQL, with imitations of the packages that it calls.
 //
-// It is not Oracle. Locks, plans, LOBs, JSON, character sets and interrupts are PostgreSQL's, and it accepts
+// It is not Oracle. Locks, plans, stored LOBs, JSON and character sets are PostgreSQL's, and it accepts
 // some text that Oracle would refuse.
 package ora
 
 import (
 	"context"
 	"crypto/rand"
-	"database/sql/driver"
 	_ "embed"
 	"errors"
-	"net"
 	"net/url"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	goora "github.com/sijms/go-ora/v2"
+	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
+
+	"github.com/outbox-suite/outbox/internal/testing/standin/ora/tns"
 )
 
 //go:embed dictionary.sql
@@ -36,53 +39,88 @@ var dictionary string
 //go:embed plsql.sql
 var packages string
 
-// Create makes a database for the stand-in, given the URL of a PostgreSQL superuser. It
-// returns the URL of that database and a function that drops it.
-func Create(ctx context.Context, server string) (dsn string, drop func(context.Context) error, err error) {
-	u, err := url.Parse(server)
-	if err != nil {
-		return "", nil, errors.New("the PostgreSQL DSN is not a URL")
-	}
-	name := "standin_" + strings.ToLower(rand.Text())
-	if err := script(ctx, server, "CREATE DATABASE "+name); err != nil {
-		return "", nil, err
-	}
-	drop = func(ctx context.Context) error { return script(ctx, server, "DROP DATABASE "+name+" (FORCE)") }
-	u.Path = "/" + name
-	if err := script(ctx, u.String(), dictionary+packages); err != nil {
-		return "", nil, errors.Join(err, drop(ctx))
-	}
-	return u.String(), drop, nil
+// Service is the name of the service in a stand-in's DSN.
+const Service = "standin"
+
+// Server is a stand-in with a PostgreSQL database of its own.
+type Server struct {
+	admin, own *pgconn.Config
+	wire       *tns.Server
+	users      users
+	watcher    atomic.Pointer[func(string)]
 }
 
-func script(ctx context.Context, dsn, text string) error {
-	pg, err := pgconn.Connect(ctx, dsn)
+// Start creates a database, given the DSN of a PostgreSQL superuser, and serves it until Close.
+func Start(ctx context.Context, dsn string) (*Server, error) {
+	admin, err := pgconn.ParseConfig(dsn)
+	if err != nil {
+		return nil, errors.New("stand-in: the PostgreSQL DSN cannot be parsed")
+	}
+	s := &Server{admin: admin, own: admin.Copy()}
+	s.own.Database = "standin_" + strings.ToLower(rand.Text())
+	s.Admit(administrator, rand.Text())
+	if s.wire, err = tns.Listen(ctx, database{s}); err != nil {
+		return nil, err
+	}
+	if err = script(ctx, admin, "CREATE DATABASE "+s.own.Database); err == nil {
+		err = script(ctx, s.own, dictionary+packages)
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.Close(context.WithoutCancel(ctx)))
+	}
+	return s, nil
+}
+
+// DSN returns the stand-in's address for go-ora, with the administrator's login.
+func (s *Server) DSN() string {
+	login := url.UserPassword(administrator, s.users.find(administrator).password)
+	return (&url.URL{Scheme: "oracle", User: login, Host: s.wire.Address(), Path: Service}).String()
+}
+
+// Admit lets user log in as an administrator, and only with the given password.
+func (s *Server) Admit(user, password string) {
+	s.users.add(user, account{password: password, superuser: true})
+}
+
+// Watch calls f with the text of every statement that succeeds, until stop is called.
+func (s *Server) Watch(f func(text string)) (stop func()) {
+	s.watcher.Store(&f)
+	return func() { s.watcher.Store(nil) }
+}
+
+// RoundTrips returns the number of calls that all sessions have made since their logins.
+func (s *Server) RoundTrips() int { return s.wire.RoundTrips() }
+
+// Close ends all sessions and drops the database.
+func (s *Server) Close(ctx context.Context) error {
+	return errors.Join(s.wire.Close(), script(ctx, s.admin, "DROP DATABASE IF EXISTS "+s.own.Database+" (FORCE)"))
+}
+
+// executed notes a statement that has succeeded.
+func (s *Server) executed(text string) {
+	s.users.note(text)
+	if f := s.watcher.Load(); f != nil {
+		(*f)(text)
+	}
+}
+
+func script(ctx context.Context, config *pgconn.Config, text string) error {
+	pg, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {
 		return err
 	}
 	return errors.Join(pg.Exec(ctx, text).Close(), pg.Close(ctx))
 }
 
-// A Connector connects to a database that [Create] made.
-type Connector struct {
-	DSN string
-	// Dial, if set, makes the sockets.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Executed, if set, receives the original text of each statement that succeeds.
-	Executed func(text string)
-}
+// database implements [tns.Database].
+type database struct{ *Server }
 
-// Driver implements [driver.Connector].
-func (Connector) Driver() driver.Driver { return goora.GetDefaultDriver() }
+func (d database) Password(user string) string { return d.users.find(user).password }
 
-// Connect implements [driver.Connector].
-func (c Connector) Connect(ctx context.Context) (driver.Conn, error) {
-	config, err := pgconn.ParseConfig(c.DSN)
-	if err != nil {
-		return nil, err
-	}
-	if c.Dial != nil {
-		config.DialFunc = c.Dial
+func (d database) Open(ctx context.Context, user string) (tns.Session, error) {
+	config := d.own.Copy()
+	if a := d.users.find(user); !a.superuser {
+		config.User, config.Password = user, a.password
 	}
 	config.RuntimeParams = map[string]string{
 		"search_path":        `"$user", public, pg_catalog`, // the dictionary's operators take precedence
@@ -90,9 +128,12 @@ func (c Connector) Connect(ctx context.Context) (driver.Conn, error) {
 		"enable_seqscan":     "off", // replaces Oracle's index hints
 		"jit":                "off",
 	}
+	config.BuildContextWatcherHandler = func(pg *pgconn.PgConn) ctxwatch.Handler {
+		return &pgconn.CancelRequestContextWatcherHandler{Conn: pg, DeadlineDelay: 5 * time.Second}
+	}
 	pg, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, oracleError(err)
 	}
-	return &conn{pg: pg, executed: c.Executed, prepared: make(map[string]string)}, nil
+	return &session{pg: pg, executed: d.executed, prepared: make(map[string]string)}, nil
 }

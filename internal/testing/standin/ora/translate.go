@@ -13,6 +13,8 @@ type statement struct {
 	verb  string // the first word of the original
 	binds int
 	wait  string // the seconds of FOR UPDATE WAIT
+	// reads reports a query without locks, and returns a call that assigns its result to the first bind.
+	reads, returns bool
 	// target is the table of an INSERT, UPDATE or DELETE. parallel reports that the statement
 	// could run in parallel, and serial that a hint forbids it.
 	target           string
@@ -157,6 +159,7 @@ func translateMasked(shape string) (statement, error) {
 	}
 	s := statement{binds: strings.Count(text, ":")}
 	s.verb, _, _ = strings.Cut(text, " ")
+	s.reads = (s.verb == "SELECT" || s.verb == "WITH") && !strings.Contains(text, " FOR UPDATE")
 	if match := waits.FindStringSubmatch(text); match != nil {
 		s.wait = match[1]
 	}
