@@ -1,21 +1,93 @@
 package oracle_test
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"net"
+	"runtime"
+	"sync"
 	"testing"
 
 	goora "github.com/sijms/go-ora/v2"
+	"github.com/sijms/go-ora/v2/network"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/oracle"
-	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
+
+// emulate runs a transaction whose context ends during a statement, counted from 1. The break takes effect so many calls late.
+func emulate(t *testing.T, open func(driver.Connector) *sql.DB, statement, late int, run func(context.Context, *sql.DB) error) outcome {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	e := &emulation{tamper: func(c net.Conn, session *network.Session) net.Conn {
+		return &trigger{Conn: c, session: session, cancel: cancel, statements: statement, late: late}
+	}}
+	return e.run(ctx, t, open, run)
+}
+
+// A trigger is the client's socket. It ends the context while go-ora awaits an answer, and moves go-ora's break
+// in front of the call that it should fail.
+type trigger struct {
+	net.Conn
+	session    *network.Session
+	cancel     func()
+	statements int // those left until the context ends
+	late       int // the calls left after that until the break
+	armed      bool
+	counting   bool
+}
+
+var breakPacket = []byte{0, 0, 0, 11, 12, 0, 0, 0, 1, 0, 3}
+
+// runsStatement reports whether a packet begins a call that runs a statement, for the first time or again.
+func runsStatement(packet []byte) bool {
+	return bytes.HasPrefix(packet[10:], []byte{3, 0x5E}) || bytes.HasPrefix(packet[10:], []byte{3, 4})
+}
+
+func (t *trigger) Write(packet []byte) (int, error) {
+	if bytes.Equal(packet, breakPacket) {
+		return len(packet), nil
+	}
+	if runsStatement(packet) {
+		t.statements--
+		t.armed = t.statements == 0
+		t.counting = t.counting || t.armed
+	}
+	if t.counting {
+		if t.late == 0 {
+			_, _ = t.Conn.Write(breakPacket) // the next write fails too
+		}
+		t.late--
+	}
+	return t.Conn.Write(packet)
+}
+
+func (t *trigger) Read(b []byte) (int, error) {
+	if t.armed {
+		t.armed = false
+		t.cancel()
+		awaitBreak(t.session)
+	}
+	return t.Conn.Read(b)
+}
+
+// awaitBreak waits until go-ora has sent a break. It takes go-ora's lock, because go-ora reads the flag without it.
+func awaitBreak(session *network.Session) {
+	mu := peek.Field[sync.Mutex](session, "mu")
+	for sent := false; !sent; runtime.Gosched() {
+		mu.Lock()
+		sent = session.IsBreak()
+		mu.Unlock()
+	}
+}
 
 const change = "UPDATE t SET a = 1"
 
@@ -45,7 +117,7 @@ func statementsOnly(ctx context.Context, db *sql.DB) error {
 	return byHand(context.WithoutCancel(ctx), db, func(tx *sql.Tx) error { return changeTwice(ctx, tx) })
 }
 
-// remembering is an engine that finds every record of the inbox, since the emulation returns no rows.
+// remembering is an engine that finds every record of the inbox, since the emulation has no tables.
 type remembering struct {
 	dialect.Dialect
 	dialect.Beginner
@@ -105,13 +177,13 @@ func TestCancelledTransaction(t *testing.T) {
 			})
 		}},
 	} {
-		pools := map[string]func(driver.Connector) *sql.DB{"Open": func(c driver.Connector) *sql.DB { return guard.Pool(c, oracle.New()) }}
+		pools := map[string]func(driver.Connector) *sql.DB{"Open": guarded}
 		if c.anyPool {
 			pools["Plain"] = sql.OpenDB
 		}
 		for pool, open := range pools {
 			for statement := range 3 { // 0 means that the context is never cancelled
-				for late := range 4 {
+				for late := range 6 { // closing a statement is a call too
 					t.Run(fmt.Sprintf("%s/%s/Statement%d/Late%d", name, pool, statement, late), func(t *testing.T) {
 						got := emulate(t, open, statement, late, c.run)
 						if got.committed != (got.err == nil) || got.next != nil || statement == 0 && got.err != nil {
@@ -126,7 +198,7 @@ func TestCancelledTransaction(t *testing.T) {
 	// A handler may give its statements a shorter context. The break then fails the rollback
 	// or the commit.
 	for statement := 1; statement <= 2; statement++ {
-		got := emulate(t, sql.OpenDB, statement, 1, func(ctx context.Context, db *sql.DB) error {
+		got := emulate(t, sql.OpenDB, statement, 2, func(ctx context.Context, db *sql.DB) error {
 			return inTx(context.WithoutCancel(ctx), db, func(_ context.Context, tx *sql.Tx) error { return changeTwice(ctx, tx) })
 		})
 		if got.err == nil || got.committed || got.next != nil {
@@ -138,10 +210,10 @@ func TestCancelledTransaction(t *testing.T) {
 // TestUnguardedPool shows that the emulation reproduces both faults of plain go-ora: a partial commit, and a break that
 // fails the next call.
 func TestUnguardedPool(t *testing.T) {
-	if got := emulate(t, sql.OpenDB, 1, 1, statementsOnly); got.err == nil || !got.committed {
+	if got := emulate(t, sql.OpenDB, 1, 2, statementsOnly); got.err == nil || !got.committed {
 		t.Errorf("without the guard: got %+v, want an error and a commit of the partial transaction", got)
 	}
-	if got := emulate(t, sql.OpenDB, 1, 2, statementsOnly); got.next == nil {
+	if got := emulate(t, sql.OpenDB, 1, 3, statementsOnly); got.next == nil {
 		t.Errorf("without the guard: got %+v, want the late break to fail the next call on the pool", got)
 	}
 }

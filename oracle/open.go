@@ -23,8 +23,9 @@ import (
 // [sql.Open] it does not connect.
 //
 // Unlike a plain go-ora pool, this one never commits a transaction whose context ended
-// before Commit, and never reuses an interrupted connection. [sql.Conn.Raw] yields a
-// wrapper whose method Raw() driver.Conn returns go-ora's connection.
+// before Commit, and never reuses an interrupted connection. After an error of the protocol, such as
+// ORA-03137, it closes the connection at once. [sql.Conn.Raw] yields a wrapper whose method
+// Raw() driver.Conn returns go-ora's connection.
 //
 // The option password_file names a file with the password. Each new connection reads it again.
 // Open refuses unknown options, and values about the login or encryption that the driver would ignore.

@@ -1,0 +1,75 @@
+package guard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync/atomic"
+	"time"
+)
+
+// A Dialer makes sockets for go-ora and hands them to the guard too.
+type Dialer struct {
+	Timeout time.Duration
+	Bare    bool // returns the *net.TCPConn itself, which go-ora needs to interrupt out of band
+}
+
+// A login is a call of Connect. go-ora races with itself if its context ends while it connects, so it should get one
+// that never ends. The [Dialer] then closes the socket in its place.
+type login struct {
+	ctx    context.Context //nolint:containedctx // the caller's
+	socket net.Conn        // after a redirect, the last one
+	stop   func() bool     // reports whether it has kept ctx from closing the socket
+}
+
+// loginKey is the context key of a *login.
+type loginKey struct{}
+
+// DialContext implements go-ora's dialer.
+func (d Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) { //nolint:contextcheck // the login has the context that ctx comes from
+	l, guarded := ctx.Value(loginKey{}).(*login)
+	if guarded {
+		ctx = l.ctx
+	}
+	c, err := (&net.Dialer{Timeout: d.Timeout}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	if !d.Bare {
+		c = &connection{Conn: c}
+	}
+	if guarded {
+		l.stop()
+		l.socket, l.stop = c, context.AfterFunc(ctx, func() { _ = c.Close() })
+	}
+	return c, nil
+}
+
+// A connection is a socket that closes itself when a read fails, and then reports that it has ended. Otherwise go-ora
+// would keep it in the pool after a TIMEOUT, and the next statement would read the late reply.
+type connection struct {
+	net.Conn
+	least atomic.Int64 // the shortest time for an answer
+}
+
+// SetReadDeadline implements [net.Conn].
+func (c *connection) SetReadDeadline(t time.Time) error {
+	if earliest := time.Now().Add(time.Duration(c.least.Load())); !t.IsZero() && t.Before(earliest) { //nolint:forbidigo // a socket uses the local clock
+		t = earliest
+	}
+	return c.Conn.SetReadDeadline(t)
+}
+
+// Read implements [net.Conn].
+func (c *connection) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err != nil {
+		_ = c.Close()
+		if !errors.Is(err, io.EOF) {
+			err = fmt.Errorf("%w: %w", io.EOF, err)
+		}
+	}
+	return n, err
+}
