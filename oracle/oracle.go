@@ -1,8 +1,8 @@
 // Package oracle keeps an outbox in Oracle Database 19c or newer, up to 26ai, through
 // database/sql and github.com/sijms/go-ora/v2.
 //
-// This package has never run on Oracle. Its tests execute every statement on a stand-in
-// that translates it for PostgreSQL. To run them on a real server:
+// This package has never run on Oracle. Its tests send every statement through go-ora to a stand-in,
+// which translates it for PostgreSQL. To run them on a real server:
 //
 //	OUTBOX_TEST_ORACLE_DSN='oracle://user:password@host:1521/service' go test ./oracle/...
 //
@@ -23,7 +23,8 @@
 // go-ora refuses all transaction options. Outbox.InTx, Inbox.Handle and consumers accept
 // [database/sql.LevelReadCommitted] all the same.
 //
-// A statement of up to 1,000 rows takes two round trips, and four more for each value over 2,000 bytes.
+// A statement of up to 1,000 rows takes two round trips. Each payload or set of headers over 2,000 bytes
+// takes two more, and its statement one more. Large and small messages do not share a statement.
 //
 // # Routines
 //

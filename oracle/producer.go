@@ -15,8 +15,8 @@ import (
 // An array continues past a duplicate id. The other messages remain until the caller rolls
 // back.
 //
-// A payload or headers above 2,000 bytes become a temporary LOB, which costs four more
-// round trips.
+// A payload or headers above 2,000 bytes become a temporary LOB. go-ora takes a round trip to create it,
+// one to write it, and one to free all those of a statement.
 func (s *store) Insert(ctx context.Context, tx dialect.Tx, messages []dialect.Message) error {
 	var ready, delayed batch
 	for i := range messages {
