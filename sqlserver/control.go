@@ -72,6 +72,7 @@ func lacksControls(err error) bool { return New().Classify(markDenied(err)) == d
 
 // A swapRow is a swap in a list; see swapList.
 type swapRow struct {
+	Kind   string `json:"kind"`
 	Name   string `json:"name"`
 	Old    int64  `json:"old"`
 	Number int64  `json:"number"`
@@ -82,11 +83,11 @@ type swapRow struct {
 func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) (bool, error) {
 	list := make([]swapRow, len(swaps))
 	for i, swap := range swaps {
-		list[i] = swapRow{Name: sqlstore.Hex(swap.Name), Old: swap.Old, Number: swap.Number, Value: sqlstore.Hex(swap.Value)}
+		list[i] = swapRow{Kind: sqlstore.Hex(swap.Kind), Name: sqlstore.Hex(swap.Name), Old: swap.Old, Number: swap.Number, Value: sqlstore.Hex(swap.Value)}
 	}
 	own := cmp.Or(s.own.Load(), s)
 	var changed int64
-	err := sqlstore.Exec(ctx, tx, own.sql.swapAll, asJSON(list), []byte(swaps[0].Kind), sql.Named("p3", sql.Out{Dest: &changed}))
+	err := sqlstore.Exec(ctx, tx, own.sql.swapAll, asJSON(list), sql.Named("p2", sql.Out{Dest: &changed}))
 	if err != nil {
 		return false, markDenied(err)
 	}
@@ -106,7 +107,7 @@ func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease
 		if err != nil || len(rows) == 0 {
 			return err
 		}
-		return sqlstore.Exec(ctx, tx, s.sql.requeueWaiting, entries(rows), number(lease.Lane))
+		return sqlstore.Exec(ctx, tx, s.sql.requeueWaiting, entries(lease.Lane, rows))
 	})
 	if !ok {
 		return 0, false, err

@@ -20,8 +20,8 @@ func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error
 				return sqlstore.Query(ctx, tx, sqlstore.ParkedColumns, s.sql.parked.Numbered(f, "@p", 2), f.After(int64(0), int64(2))...)
 			},
 			Replace: func() error {
-				row := entries([]dialect.Ref{e.Old.Ref()})
-				return sqlstore.Exec(ctx, tx, s.sql.edit, row, number(e.Old.Lane), []byte(e.Headers), e.Payload)
+				row := entries(e.Old.Lane, []dialect.Ref{e.Old.Ref()})
+				return sqlstore.Exec(ctx, tx, s.sql.edit, row, []byte(e.Headers), e.Payload)
 			},
 			Requeue: func() (int, error) { return s.requeue(ctx, db, change.Within(tx), 1) },
 		}.Run(e)

@@ -35,7 +35,7 @@ func (s *store) requeue(ctx context.Context, db dialect.DB, change *sqlstore.Cha
 			if len(groups[i]) == 0 {
 				continue
 			}
-			if err := sqlstore.Exec(ctx, tx, text, entries(groups[i]), number(lane)); err != nil {
+			if err := sqlstore.Exec(ctx, tx, text, entries(lane, groups[i])); err != nil {
 				return err
 			}
 		}
@@ -46,10 +46,10 @@ func (s *store) requeue(ctx context.Context, db dialect.DB, change *sqlstore.Cha
 func (s *store) Discard(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
 	change := s.change(s.filters().Parked(filter), s.sql.discardLanes, s.sql.chooseDiscard)
 	return change.Discard(ctx, db, limit, func(tx *sql.Tx, lane int, rows []dialect.Ref) error {
-		if err := sqlstore.Exec(ctx, tx, s.sql.discard, entries(rows), number(lane)); err != nil {
+		if err := sqlstore.Exec(ctx, tx, s.sql.discard, entries(lane, rows)); err != nil {
 			return err
 		}
-		return sqlstore.Exec(ctx, tx, s.sql.deleteParked, entries(rows), number(lane))
+		return sqlstore.Exec(ctx, tx, s.sql.deleteParked, entries(lane, rows))
 	})
 }
 
@@ -67,14 +67,14 @@ func (s *store) DiscardReady(ctx context.Context, db dialect.DB, lane int, rows 
 		if err := s.lockLane(ctx, tx, lane); err != nil {
 			return err
 		}
-		list := entries(rows)
-		if _, err := sqlstore.QueryRow(ctx, tx, []any{&n}, s.sql.countReady, list, number(lane)); err != nil {
+		list := entries(lane, rows)
+		if _, err := sqlstore.QueryRow(ctx, tx, []any{&n}, s.sql.countReady, list); err != nil {
 			return err
 		}
-		if err := sqlstore.Exec(ctx, tx, s.sql.discardReady, list, number(lane)); err != nil {
+		if err := sqlstore.Exec(ctx, tx, s.sql.discardReady, list); err != nil {
 			return err
 		}
-		return sqlstore.Exec(ctx, tx, s.sql.deleteReady, list, number(lane))
+		return sqlstore.Exec(ctx, tx, s.sql.deleteReady, list)
 	})
 	if isDenied(err) {
 		err = fmt.Errorf("%w: `outbox schema --grants` prints what each role needs", err)

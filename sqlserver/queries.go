@@ -10,7 +10,7 @@ import (
 )
 
 // All statements follow these rules. They come from Microsoft's reference, cited by page
-// title. No real server has confirmed them.
+// title, and from others' published probes. We have not confirmed them on a real server.
 //
 //   - Every statement runs in a READ COMMITTED transaction. A pooled session may have been
 //     left at SNAPSHOT or SERIALIZABLE, which refuse READPAST.
@@ -19,11 +19,19 @@ import (
 //     needs READCOMMITTEDLOCK if READ_COMMITTED_SNAPSHOT is ON, and ROWLOCK because it
 //     skips only row locks ("Table hints"). That page allows only one of the two per table,
 //     but Rebus.SqlServer's lease transport and others use both.
+//   - READPAST alone skips the rows that are being written. Only with UPDLOCK does it also skip those that
+//     another UPDLOCK holds. A read without a lock hint waits for writers only if READ_COMMITTED_SNAPSHOT is OFF.
 //   - READUNCOMMITTED only lists lanes and finds reasons to leave a row for later. Nothing it reads is kept.
 //   - UPDLOCK holds until the transaction ends. It locks one row by primary key, or the TOP
-//     rows in index order. A sort would lock every row before TOP applies.
+//     rows in index order. A sort would lock every row before TOP applies. If an index has all the
+//     columns that a query needs, only its entries are locked.
 //   - FORCESEEK, INDEX and LOOP JOIN fix the plan even if statistics are stale. A scan
 //     would wait for and lock producers' rows. INDEX (1) is the clustered index.
+//   - FORCESEEK needs a condition on the index's first column, or the statement fails with error 8622. A literal
+//     that a CHECK implies does not count. A correlated MAX may fail too, so lookups use TOP (1).
+//   - Any such condition satisfies FORCESEEK. With lane = @p2 beside a join, the server could read the whole
+//     lane for each joined row. So a list's entries carry even the leading columns that are the same in all.
+//     .ci/tsql checks these two rules.
 //   - A list is one ASCII JSON parameter, which OPENJSON turns into rows, so neither the
 //     text nor the number of parameters (at most 2,100) depends on it. A table-valued
 //     parameter would need a type, which cannot be altered. Elements are objects, bytes are
@@ -81,7 +89,8 @@ const (
 	glancePK  = `WITH (FORCESEEK, INDEX (1), READCOMMITTED)`
 	probePK   = `WITH (FORCESEEK, INDEX (1), READPAST, ROWLOCK, READCOMMITTEDLOCK)`
 	dirtyPK   = `WITH (FORCESEEK, INDEX (1), READUNCOMMITTED)`
-	lockOne   = `WITH (FORCESEEK, INDEX (1), UPDLOCK, ROWLOCK, READCOMMITTEDLOCK)`
+	lockOne   = `WITH (FORCESEEK, INDEX (1), ` + lockRows + `)`
+	lockRows  = `UPDLOCK, ROWLOCK, READCOMMITTEDLOCK`
 	lockPast  = `UPDLOCK, READPAST, ROWLOCK, READCOMMITTEDLOCK`
 	probePast = `READPAST, ROWLOCK, READCOMMITTEDLOCK`
 )
@@ -101,24 +110,25 @@ func dirty(index string) string {
 
 // The lists.
 const (
-	refList     = `OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i')`
-	keyList     = `OPENJSON(@p1) WITH (key_hash bigint '$.k')`
-	headList    = `OPENJSON(@p1) WITH (key_hash bigint '$.k', head bigint '$.h')`
-	pausedList  = `OPENJSON(@p1) WITH (topic varchar(max) '$.t', type varchar(max) '$.y')`
-	swapList    = `OPENJSON(@p1) WITH (name varchar(256) '$.name', old_number bigint '$.old', number bigint '$.number', value varchar(max) '$.value')`
-	failureList = `OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i', attempts int '$.a',
+	refList    = `OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i')`
+	keyList    = `OPENJSON(@p1) WITH (key_hash bigint '$.k')`
+	headList   = `OPENJSON(@p1) WITH (blocking int '$.b', lane int '$.l', key_hash bigint '$.k', head bigint '$.h')`
+	pausedList = `OPENJSON(@p1) WITH (topic varchar(max) '$.t', type varchar(max) '$.y')`
+	swapList   = `OPENJSON(@p1) WITH (kind varchar(32) '$.kind', name varchar(256) '$.name', old_number bigint '$.old', number bigint '$.number',
+    value varchar(max) '$.value')`
+	failureList = `OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i', attempts int '$.a',
     dead int '$.d', blocking int '$.b', delay bigint '$.w', reason varchar(max) '$.r')`
 	messageList = `OPENJSON(CAST(@p1 AS nvarchar(max))) WITH (nth int '$.n', lane int '$.lane', id varchar(32) '$.id', topic varchar(max) '$.topic',
     message_key varchar(max) '$.key', key_hash bigint '$.hash', type varchar(max) '$.type', content_type varchar(max) '$.content_type',
     payload varchar(max) '$.payload', headers varchar(max) '$.headers', revision bigint '$.revision', replay int '$.replay', delay bigint '$.delay')`
 )
 
-// readyOf and parkedOf join a list to its rows in lane @p2, by primary key and id.
+// readyOf and parkedOf join a list to its rows, by primary key, lane and id.
 var (
 	readyOf = `INNER LOOP JOIN {ready} AS r ` + seekPK + `
-   ON r.lane = @p2 AND r.seq = n.place AND r.id = ` + hexID(`n.id`)
+   ON r.lane = n.lane AND r.seq = n.place AND r.id = ` + hexID(`n.id`)
 	parkedOf = `INNER LOOP JOIN {parked} AS p ` + seekPK + `
-   ON p.pos = n.place AND p.id = ` + hexID(`n.id`) + ` AND p.lane = @p2`
+   ON p.pos = n.place AND p.id = ` + hexID(`n.id`) + ` AND p.lane = n.lane`
 )
 
 // someDue reports whether a lane has a parked row that is due, from the first entries of
@@ -160,9 +170,9 @@ ORDER BY ` + served + `, l.lane`
 var pollSQL = `
 -- Reads each lane's row, one entry of ready's primary key and two of parked_due_at. It
 -- looks for the newest ready row, because ghost records collect at the old end. It skips
--- locked rows: a lane being settled is not free, and an uncommitted row is not ready. A
--- served_at in the future means that the clock was set back. So does a lease_until there
--- without an owner.
+-- rows that are being written, such as an uncommitted message. It may return a lane whose row
+-- is only locked, which claim then skips. A served_at in the future means that the clock was
+-- set back. So does a lease_until there without an owner.
 ` + pollLanes("")
 
 var pollStampedSQL = `
@@ -298,7 +308,7 @@ ORDER BY n.nth`
 var surfacedTwiceSQL = `
 -- By parked's primary key.
 UPDATE p
-SET state = 'dead', available_at = NULL, reason = @p3, twin = -p.pos
+SET state = 'dead', available_at = NULL, reason = @p2, twin = -p.pos
 FROM ` + refList + ` AS n
 ` + parkedOf
 
@@ -363,9 +373,9 @@ ORDER BY r.seq`
 var blockedSQL = `
 -- Reads one entry of parked_blocked per key.
 SELECT n.key_hash
-FROM ` + keyList + ` AS n
+FROM ` + headList + ` AS n
 WHERE (SELECT TOP (1) p.seq FROM {parked} AS p ` + seek("parked_blocked") + `
-       WHERE p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash ORDER BY p.seq) IS NOT NULL`
+       WHERE p.blocking = n.blocking AND p.lane = n.lane AND p.key_hash = n.key_hash ORDER BY p.seq) IS NOT NULL`
 
 var readySQL = `
 -- By ready's primary key. Omits the payloads of blocked rows.
@@ -373,7 +383,7 @@ SELECT r.seq, 0, 0, r.lane, r.id, ` + envelopeOf(`r`) + `,
     CASE WHEN n.blocked = 0 THEN r.payload END, r.headers,
     ` + micros1970(`r.created_at`) + `, COALESCE(r.revision, 0), r.replay,
     ` + age(`r.ready_at`) + `, n.blocked
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i', blocked int '$.b') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i', blocked int '$.b') AS n
 ` + readyOf + `
 ORDER BY n.nth`
 
@@ -381,9 +391,10 @@ ORDER BY n.nth`
 
 const placeColumns = `p.pos, p.id, p.seq, p.key_hash, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0) AS weight`
 
-// headColumns adds whether the key has a held row, by parked_key.
+// headColumns adds whether the key has a held row, by parked_key. The lane equals a parameter of the outer query,
+// which has no list to take it from. So the hint names the columns to seek.
 var headColumns = placeColumns + `,
-    COALESCE((SELECT TOP (1) 1 FROM {parked} AS h ` + seek("parked_key") + `
+    COALESCE((SELECT TOP (1) 1 FROM {parked} AS h WITH (FORCESEEK ({name:parked_key} (lane, key_hash)))
         WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' ORDER BY h.seq), 0)`
 
 var dueHeadsSQL = `
@@ -416,10 +427,10 @@ SELECT h.pos, h.id, h.seq, h.key_hash, h.weight, 0
 FROM ` + headList + ` AS n
 OUTER APPLY (
     SELECT TOP (1) p.seq FROM {parked} AS p ` + seek("parked_blocked") + `
-    WHERE p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash AND p.seq > n.head ORDER BY p.seq) AS b
+    WHERE p.blocking = n.blocking AND p.lane = n.lane AND p.key_hash = n.key_hash AND p.seq > n.head ORDER BY p.seq) AS b
 CROSS APPLY (
-    SELECT TOP (@p3) ` + placeColumns + ` FROM {parked} AS p ` + seek("parked_key") + `
-    WHERE p.lane = @p2 AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h
+    SELECT TOP (@p2) ` + placeColumns + ` FROM {parked} AS p ` + seek("parked_key") + `
+    WHERE p.lane = n.lane AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h
 WHERE b.seq IS NULL OR h.seq < b.seq`
 
 // parkedColumns selects a parked row.
@@ -522,13 +533,13 @@ var firstRowsSQL = `
 -- Finds each key's first blocking row in parked_blocked, and its first held row in
 -- parked_key.
 SELECT n.key_hash, b.seq, h.seq, h.pos, h.id
-FROM ` + keyList + ` AS n
+FROM ` + headList + ` AS n
 OUTER APPLY (
     SELECT TOP (1) p.seq FROM {parked} AS p ` + seek("parked_blocked") + `
-    WHERE p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash ORDER BY p.seq) AS b
+    WHERE p.blocking = n.blocking AND p.lane = n.lane AND p.key_hash = n.key_hash ORDER BY p.seq) AS b
 OUTER APPLY (
     SELECT TOP (1) p.seq, p.pos, p.id FROM {parked} AS p ` + seek("parked_key") + `
-    WHERE p.lane = @p2 AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h`
+    WHERE p.lane = n.lane AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h`
 
 var demoteSQL = `
 -- Holds each blocking retry that is not the first row of its key.
@@ -536,7 +547,7 @@ UPDATE p
 SET state = 'held', blocking = 0, available_at = NULL
 FROM ` + headList + ` AS n
 INNER LOOP JOIN {parked} AS p ` + seek("parked_blocked") + `
-   ON p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash AND p.seq > n.head
+   ON p.blocking = n.blocking AND p.lane = n.lane AND p.key_hash = n.key_hash AND p.seq > n.head
 WHERE p.state = 'retry'`
 
 var promoteSQL = `
@@ -643,7 +654,7 @@ ORDER BY CASE WHEN p.seq IS NULL THEN 1 ELSE 0 END, p.seq, p.pos`
 var editSQL = `
 -- By parked's primary key, under the lane row's lock.
 UPDATE p
-SET headers = @p3, payload = @p4
+SET headers = @p2, payload = @p3
 FROM ` + refList + ` AS n
 ` + parkedOf
 
@@ -741,7 +752,7 @@ var replaySQL = `
 -- of all the id's done rows, so each replay is distinct.
 INSERT INTO {ready} (` + content + `)
 SELECT ` + strings.TrimSuffix(contentOf(`d`), ` d.replay`) + `
-    1 + (SELECT MAX(o.replay) FROM {done} AS o ` + seek("done_id") + ` WHERE o.id = d.id)
+    1 + (SELECT TOP (1) o.replay FROM {done} AS o ` + seek("done_id") + ` WHERE o.id = d.id ORDER BY o.replay DESC)
 FROM ` + doneList + ` AS n
 ` + doneOf + `
 ORDER BY n.nth`
@@ -769,9 +780,10 @@ SELECT COUNT(*) FROM (
 var purgeDueSQL = `
 -- A session that waited for the lock sees the new purge_at and gets no row. That time may
 -- be after the session's own. Only one that is an interval ahead shows a clock set back.
-SELECT m.one FROM {meta} AS m ` + lockOne + `
-WHERE m.one = 1 AND (m.purge_at <= ` + fromNow(`@p1`) + `
-    OR m.purge_at > ` + fromNow(`@p2`) + `)`
+-- A table of one row needs no plan hint.
+SELECT m.one FROM {meta} AS m WITH (` + lockRows + `)
+WHERE m.purge_at <= ` + fromNow(`@p1`) + `
+   OR m.purge_at > ` + fromNow(`@p2`)
 
 const claimPurgeSQL = `
 -- Runs under purgeDue's lock.
@@ -869,14 +881,15 @@ SELECT COUNT(*) FROM {inbox} AS i ` + probePK + `
 WHERE i.consumer_hash = CAST(@p1 AS binary(32)) AND i.message_hash = CAST(@p2 AS binary(32))`
 
 var choosePurgeInboxSQL = `
--- Scans inbox_recorded_at, oldest first.
+-- Scans inbox_recorded_at, oldest first. It locks the index's entries, so that another purge
+-- skips them. It does not lock the rows.
 SELECT TOP (@p2) i.consumer_hash, i.message_hash
 FROM {inbox} AS i WITH (FORCESEEK, INDEX ({name:inbox_recorded_at}), ` + lockPast + `)
 WHERE i.recorded_at <= ` + fromNow(`@p1`) + `
 ORDER BY i.recorded_at`
 
 var purgeInboxSQL = `
--- By the primary key; the rows are locked.
+-- By the primary key. It waits for any session that has locked one of the rows.
 DELETE i
 FROM OPENJSON(@p1) WITH (consumer varchar(64) '$.c', message varchar(64) '$.m') AS n
 INNER LOOP JOIN {inbox} AS i ` + seekPK + `
@@ -906,7 +919,7 @@ WHERE b.pos < @p1 AND b.ended = 0
 ORDER BY b.pos DESC`
 
 var viewLanesSQL = `
--- Waits for any session that is changing a lane.
+-- Skips no lane. With READ_COMMITTED_SNAPSHOT OFF, it waits for any session that is changing one.
 SELECT l.lane, l.owner, l.epoch, DATEDIFF_BIG(microsecond, ` + now + `, l.lease_until),
     CASE WHEN l.served_at > ` + epoch + ` THEN ` + age(`l.served_at`) + ` END
 FROM {lane} AS l
@@ -1057,17 +1070,17 @@ const deleteEntrySQL = `
 DELETE FROM {control} WHERE kind = @p1 AND name = @p2`
 
 var swapAllSQL = `
--- A session that waited for a row sees its new number, or fails under SNAPSHOT. @p3 is an output parameter.
+-- A session that waited for a row sees its new number, or fails under SNAPSHOT. @p2 is an output parameter.
 UPDATE c
 SET number = n.number, value = ` + hexBytes(`n.value`) + `
 FROM ` + swapList + ` AS n
 INNER LOOP JOIN {control} AS c ` + seekPK + `
-   ON c.kind = @p2 AND c.name = CONVERT(varbinary(128), n.name, 2) AND c.number = n.old_number;
-SET @p3 = @@ROWCOUNT`
+   ON c.kind = CONVERT(varbinary(16), n.kind, 2) AND c.name = CONVERT(varbinary(128), n.name, 2) AND c.number = n.old_number;
+SET @p2 = @@ROWCOUNT`
 
 var shelvesSQL = `
--- Reads each lane's row and one entry of parked_due_at. It waits for locked
--- rows: a shelf that it skipped would seem empty.
+-- Reads each lane's row and one entry of parked_due_at. It skips no row, because a shelf would
+-- then seem empty. With READ_COMMITTED_SNAPSHOT OFF, it waits for the rows that are being written.
 SELECT l.lane, l.epoch, ` + laneOwned + `, CASE WHEN ` + laneFree + ` THEN 1 ELSE 0 END,
     ` + micros1970(`s.available_at`) + `
 FROM {lane} AS l CROSS APPLY (

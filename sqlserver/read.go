@@ -3,7 +3,6 @@ package sqlserver
 import (
 	"context"
 	"database/sql"
-	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -39,7 +38,7 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 		var list []blockedEntry
 		for b := sqlstore.NewBudget(limit); len(list) < len(choices) && b.Left(); {
 			c := choices[len(list)]
-			e := blockedEntry{entry: entryOf(len(list), c.Ref)}
+			e := blockedEntry{entry: entryOf(len(list), lane, c.Ref)}
 			if c.key.Valid && blocked[c.key.V] {
 				e.Blocked = 1
 				b.Spend(c.headers)
@@ -48,7 +47,7 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 			}
 			list = append(list, e)
 		}
-		rows, err = sqlstore.Query(ctx, tx, sqlstore.RowColumns, s.sql.ready, asJSON(list), number(lane))
+		rows, err = sqlstore.Query(ctx, tx, sqlstore.RowColumns, s.sql.ready, asJSON(list))
 		return err
 	})
 	return rows, err
@@ -99,8 +98,7 @@ func (s *store) blocked(ctx context.Context, tx *sql.Tx, lane int, choices []cho
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	slices.Sort(keys)
-	list, err := sqlstore.Query(ctx, tx, sqlstore.One[int64], s.sql.blocked, keyEntries(slices.Compact(keys)), number(lane))
+	list, err := sqlstore.Query(ctx, tx, sqlstore.One[int64], s.sql.blocked, unknownHeads(lane, keys))
 	blocked := make(map[int64]bool, len(list))
 	for _, key := range list {
 		blocked[key] = true
@@ -142,7 +140,7 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 		}
 		rows, err = sqlstore.Query(ctx, tx, func(r *dialect.Row) []any {
 			return append(sqlstore.RowColumns(r), sqlstore.Duration(&r.Overdue), &r.LastReason)
-		}, s.sql.readParked, entries(sqlstore.DueRefs(runs)), number(lane))
+		}, s.sql.readParked, entries(lane, sqlstore.DueRefs(runs)))
 		return err
 	})
 	return rows, err
@@ -152,9 +150,9 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 func (s *store) heldAfter(ctx context.Context, tx *sql.Tx, lane int, heads []sqlstore.Due, each int) ([]sqlstore.Due, error) {
 	list := make([]headEntry, len(heads))
 	for i, head := range heads {
-		list[i] = headEntry{keyEntry{head.Key.V}, head.Seq}
+		list[i] = headOf(lane, head.Key.V, head.Seq)
 	}
-	return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeld, asJSON(list), number(lane), int64(each))
+	return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeld, asJSON(list), int64(each))
 }
 
 // lockToRead locks the lane's row before messages are read. It refuses a secondary replica, which ignores the lock and

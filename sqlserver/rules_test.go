@@ -30,7 +30,7 @@ func statements(t *testing.T) map[string]string {
 
 // TestRules checks the rules listed in queries.go without a server.
 func TestRules(t *testing.T) {
-	hints := regexp.MustCompile(`WITH \(((?:[A-Z]+(?: \([^)]*\))?(?:, )?)+)\)`)
+	hints := regexp.MustCompile(`WITH \(((?:[A-Z]+(?: \([^()]*(?:\([^)]*\))?\))?(?:, )?)+)\)`)
 	parameter := regexp.MustCompile(`@p(\d+)`)
 	table := regexp.MustCompile(`(?:FROM|JOIN) (\[s\]\.\[x(?:_parked|_done|_inbox|_revision|_progress|_audit|_control)?\] AS \w+)( WITH \(FORCESEEK)?`)
 	// A lookup by id in the list of columns runs after the rows are chosen.
@@ -80,7 +80,7 @@ func TestRules(t *testing.T) {
 						bad(hint + " without READCOMMITTEDLOCK or ROWLOCK")
 					}
 				}
-				if !slices.Contains(list, "FORCESEEK") && !slices.Contains(list, "READPAST") {
+				if !strings.HasPrefix(h[1], "FORCESEEK") && !slices.Contains(list, "READPAST") && !slices.Contains(list, "UPDLOCK") {
 					bad("a hint that nothing here explains: " + h[1])
 				}
 			}

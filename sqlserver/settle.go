@@ -42,18 +42,18 @@ func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settle
 		text  string
 		lists iter.Seq[mssql.NVarCharMax]
 	}{
-		{s.sql.archiveReady, lists(archived, entries)},
-		{s.sql.archiveParked, lists(archivedParked, entries)},
-		{s.sql.expireReady, lists(t.Expired, entries)},
-		{s.sql.expireParked, lists(t.ExpiredParked, entries)},
-		{s.sql.deleteParked, lists(slices.Concat(t.PublishedParked, t.ExpiredParked), entries)},
-		{s.sql.fail, lists(t.Failed, failures)},
-		{s.sql.failParked, lists(t.FailedParked, failures)},
-		{s.sql.hold, lists(t.Hold, entries)},
-		{s.sql.deleteReady, lists(left, entries)},
+		{s.sql.archiveReady, lists(lane, archived, entries)},
+		{s.sql.archiveParked, lists(lane, archivedParked, entries)},
+		{s.sql.expireReady, lists(lane, t.Expired, entries)},
+		{s.sql.expireParked, lists(lane, t.ExpiredParked, entries)},
+		{s.sql.deleteParked, lists(lane, slices.Concat(t.PublishedParked, t.ExpiredParked), entries)},
+		{s.sql.fail, lists(lane, t.Failed, failures)},
+		{s.sql.failParked, lists(lane, t.FailedParked, failures)},
+		{s.sql.hold, lists(lane, t.Hold, entries)},
+		{s.sql.deleteReady, lists(lane, left, entries)},
 	} {
 		for list := range step.lists {
-			if err := sqlstore.Exec(ctx, tx, step.text, list, number(lane)); err != nil {
+			if err := sqlstore.Exec(ctx, tx, step.text, list); err != nil {
 				return err
 			}
 		}
@@ -61,12 +61,12 @@ func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settle
 	return s.promote(ctx, tx, lane, keys)
 }
 
-// lists encodes rows, maxRows at a time. With the longest reasons a list has about 8 MiB.
+// lists encodes a lane's rows, maxRows at a time. With the longest reasons a list has about 8 MiB.
 // The server accepts 65,536 packets in a request, which is at least 32 MiB.
-func lists[T any](rows []T, encode func([]T) mssql.NVarCharMax) iter.Seq[mssql.NVarCharMax] {
+func lists[T any](lane int, rows []T, encode func(int, []T) mssql.NVarCharMax) iter.Seq[mssql.NVarCharMax] {
 	return func(yield func(mssql.NVarCharMax) bool) {
 		for some := range slices.Chunk(rows, maxRows) {
-			if !yield(encode(some)) {
+			if !yield(encode(lane, some)) {
 				return
 			}
 		}
@@ -76,25 +76,19 @@ func lists[T any](rows []T, encode func([]T) mssql.NVarCharMax) iter.Seq[mssql.N
 // keysOf returns the keys whose parked rows a settlement changes.
 func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) (keys []int64, err error) {
 	if ready := slices.Concat(sqlstore.Refs(t.Failed), t.Hold); len(ready) > 0 {
-		keys, err = sqlstore.Query(ctx, tx, sqlstore.One[int64], s.sql.keysOfReady, entries(ready), number(lane))
+		keys, err = sqlstore.Query(ctx, tx, sqlstore.One[int64], s.sql.keysOfReady, entries(lane, ready))
 		if err != nil {
 			return nil, err
 		}
 	}
 	if parked := slices.Concat(t.PublishedParked, t.ExpiredParked, sqlstore.Refs(t.FailedParked)); len(parked) > 0 {
-		more, err := sqlstore.Query(ctx, tx, sqlstore.One[int64], s.sql.keysOfParked, entries(parked), number(lane))
+		more, err := sqlstore.Query(ctx, tx, sqlstore.One[int64], s.sql.keysOfParked, entries(lane, parked))
 		if err != nil {
 			return nil, err
 		}
 		keys = append(keys, more...)
 	}
 	return keys, nil
-}
-
-// headEntry is an entry of headList.
-type headEntry struct {
-	keyEntry
-	Head int64 `json:"h"`
 }
 
 // promote makes the first row of each key its head. The caller holds the lane row's lock.
@@ -107,10 +101,9 @@ func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64)
 		blocking, held, heldPos sql.Null[int64]
 		heldID                  []byte
 	}
-	slices.Sort(keys)
 	list, err := sqlstore.Query(ctx, tx, func(r *firstRow) []any {
 		return []any{&r.key, &r.blocking, &r.held, &r.heldPos, &r.heldID}
-	}, s.sql.firstRows, keyEntries(slices.Compact(keys)), number(lane))
+	}, s.sql.firstRows, unknownHeads(lane, keys))
 	if err != nil {
 		return err
 	}
@@ -123,22 +116,22 @@ func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64)
 			promote = append(promote, dialect.Ref{Place: r.heldPos.V, ID: [16]byte(r.heldID)})
 		}
 		if r.blocking.Valid {
-			demote = append(demote, headEntry{keyEntry{r.key}, head})
+			demote = append(demote, headOf(lane, r.key, head))
 		}
 	}
 	if len(demote) > 0 {
-		if err := sqlstore.Exec(ctx, tx, s.sql.demote, asJSON(demote), number(lane)); err != nil {
+		if err := sqlstore.Exec(ctx, tx, s.sql.demote, asJSON(demote)); err != nil {
 			return err
 		}
 	}
 	if len(promote) == 0 {
 		return nil
 	}
-	return sqlstore.Exec(ctx, tx, s.sql.promote, entries(promote), number(lane))
+	return sqlstore.Exec(ctx, tx, s.sql.promote, entries(lane, promote))
 }
 
 // failures returns the list for failSQL and failParkedSQL.
-func failures(list []dialect.Failure) mssql.NVarCharMax {
+func failures(lane int, list []dialect.Failure) mssql.NVarCharMax {
 	type failure struct {
 		entry
 		Attempts int    `json:"a"`
@@ -150,7 +143,7 @@ func failures(list []dialect.Failure) mssql.NVarCharMax {
 	rows := make([]failure, len(list))
 	for i, f := range list {
 		rows[i] = failure{
-			entry: entryOf(i, f.Ref), Attempts: min(f.Attempts, math.MaxInt32),
+			entry: entryOf(i, lane, f.Ref), Attempts: min(f.Attempts, math.MaxInt32),
 			Dead: sqlstore.Bit(f.Dead), Blocking: sqlstore.Bit(f.Blocking), Wait: sqlstore.Micros(f.Delay), Reason: sqlstore.Hex(f.Reason),
 		}
 	}

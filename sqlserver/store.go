@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/hex"
+	"slices"
 	"sync/atomic"
 
 	mssql "github.com/microsoft/go-mssqldb"
@@ -41,20 +42,21 @@ func asJSON[T any](list []T) mssql.NVarCharMax { return mssql.NVarCharMax(sqlsto
 
 // entry names a row in a list; see refList.
 type entry struct {
-	N  int    `json:"n"`
-	P  int64  `json:"p"`
-	ID string `json:"i"`
+	N    int    `json:"n"`
+	Lane int    `json:"l"`
+	P    int64  `json:"p"`
+	ID   string `json:"i"`
 }
 
-func entryOf(n int, ref dialect.Ref) entry {
-	return entry{N: n, P: ref.Place, ID: hex.EncodeToString(ref.ID[:])}
+func entryOf(n, lane int, ref dialect.Ref) entry {
+	return entry{N: n, Lane: lane, P: ref.Place, ID: hex.EncodeToString(ref.ID[:])}
 }
 
-// entries encodes references as a list.
-func entries(refs []dialect.Ref) mssql.NVarCharMax {
+// entries encodes references to a lane's rows as a list.
+func entries(lane int, refs []dialect.Ref) mssql.NVarCharMax {
 	list := make([]entry, len(refs))
 	for i, ref := range refs {
-		list[i] = entryOf(i, ref)
+		list[i] = entryOf(i, lane, ref)
 	}
 	return asJSON(list)
 }
@@ -68,6 +70,28 @@ func keyEntries(keys []int64) mssql.NVarCharMax {
 	list := make([]keyEntry, len(keys))
 	for i, key := range keys {
 		list[i].Key = key
+	}
+	return asJSON(list)
+}
+
+// headEntry names the parked rows of a key in a list; see headList.
+type headEntry struct {
+	Blocking int   `json:"b"` // always 1, for the first column of parked_blocked
+	Lane     int   `json:"l"`
+	Key      int64 `json:"k"`
+	Head     int64 `json:"h"`
+}
+
+func headOf(lane int, key, head int64) headEntry {
+	return headEntry{Blocking: 1, Lane: lane, Key: key, Head: head}
+}
+
+// unknownHeads encodes each key once, for the statements that look for its head. It sorts keys.
+func unknownHeads(lane int, keys []int64) mssql.NVarCharMax {
+	slices.Sort(keys)
+	var list []headEntry
+	for _, key := range slices.Compact(keys) {
+		list = append(list, headOf(lane, key, 0))
 	}
 	return asJSON(list)
 }

@@ -35,18 +35,18 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 			}
 		}
 		if len(twice) > 0 {
-			if err := sqlstore.Exec(ctx, tx, s.sql.surfacedTwice, entries(twice), number(lease.Lane), []byte(sqlstore.SurfacedTwice)); err != nil {
+			if err := sqlstore.Exec(ctx, tx, s.sql.surfacedTwice, entries(lease.Lane, twice), []byte(sqlstore.SurfacedTwice)); err != nil {
 				return err
 			}
 		}
 		if len(fresh) == 0 {
 			return nil
 		}
-		if err := sqlstore.Exec(ctx, tx, s.sql.surface, entries(fresh), number(lease.Lane)); err != nil {
+		if err := sqlstore.Exec(ctx, tx, s.sql.surface, entries(lease.Lane, fresh)); err != nil {
 			return err
 		}
 		moved = len(fresh)
-		return sqlstore.Exec(ctx, tx, s.sql.deleteParked, entries(fresh), number(lease.Lane))
+		return sqlstore.Exec(ctx, tx, s.sql.deleteParked, entries(lease.Lane, fresh))
 	})
 	if !ok {
 		return 0, false, err

@@ -47,7 +47,7 @@ SELECT 1 FROM {ready} AS r ` + lockPastPK + ` WHERE r.lane = @p1;
 SELECT 1 FROM {parked} AS p ` + lockPastPK + ` WHERE p.pos = @p1;
 SELECT 1 FROM {lane} AS l ` + lockPastPK + ` WHERE l.lane = @p1;
 SELECT 1 FROM {done} AS d ` + lockPastPK + ` WHERE d.done_at = ` + epoch + ` AND d.pos = @p1;
-SELECT 1 FROM {meta} AS m ` + probePK + ` WHERE m.one = @p1`
+SELECT 1 FROM {meta} AS m WITH (` + probePast + `) WHERE m.one = @p1`
 
 // Schemas implements [dialect.Finder]. It sees only tables that the user has a permission on.
 func (engine) Schemas(ctx context.Context, db dialect.DB, prefix string) ([]string, error) {

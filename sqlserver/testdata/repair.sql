@@ -57,21 +57,21 @@ DELETE FROM [shop].[outbox] WHERE lane = @p1 AND seq IN (@p2)
 -- Finds each key's first blocking row in parked_blocked, and its first held row in
 -- parked_key.
 SELECT n.key_hash, b.seq, h.seq, h.pos, h.id
-FROM OPENJSON(@p1) WITH (key_hash bigint '$.k') AS n
+FROM OPENJSON(@p1) WITH (blocking int '$.b', lane int '$.l', key_hash bigint '$.k', head bigint '$.h') AS n
 OUTER APPLY (
     SELECT TOP (1) p.seq FROM [shop].[outbox_parked] AS p WITH (FORCESEEK, INDEX ([outbox_parked_blocked]))
-    WHERE p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash ORDER BY p.seq) AS b
+    WHERE p.blocking = n.blocking AND p.lane = n.lane AND p.key_hash = n.key_hash ORDER BY p.seq) AS b
 OUTER APPLY (
     SELECT TOP (1) p.seq, p.pos, p.id FROM [shop].[outbox_parked] AS p WITH (FORCESEEK, INDEX ([outbox_parked_key]))
-    WHERE p.lane = @p2 AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h
+    WHERE p.lane = n.lane AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h
 
 -- repair --
 -- By parked's primary key.
 UPDATE p
 SET state = 'retry', blocking = 1, available_at = CAST(SYSUTCDATETIME() AS datetime2(6))
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [shop].[outbox_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 
 -- repair --
 SELECT TOP (9) d.id, d.lane, d.replay, d.seq, d.revision, d.topic, d.type, d.[key], d.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.created_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CAST(SYSUTCDATETIME() AS datetime2(6))), d.pos, d.attempts, d.reason, d.outcome FROM [shop].[outbox_done] AS d WHERE 1 = 1
@@ -93,9 +93,9 @@ INSERT INTO [shop].[outbox_parked] (lane, id, topic, [key], key_hash, type, cont
 -- Holds each blocking retry that is not the first row of its key.
 UPDATE p
 SET state = 'held', blocking = 0, available_at = NULL
-FROM OPENJSON(@p1) WITH (key_hash bigint '$.k', head bigint '$.h') AS n
+FROM OPENJSON(@p1) WITH (blocking int '$.b', lane int '$.l', key_hash bigint '$.k', head bigint '$.h') AS n
 INNER LOOP JOIN [shop].[outbox_parked] AS p WITH (FORCESEEK, INDEX ([outbox_parked_blocked]))
-   ON p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash AND p.seq > n.head
+   ON p.blocking = n.blocking AND p.lane = n.lane AND p.key_hash = n.key_hash AND p.seq > n.head
 WHERE p.state = 'retry'
 
 -- repair --

@@ -465,9 +465,9 @@ FROM sys.objects AS o WHERE o.schema_id = SCHEMA_ID(@p1) AND o.name IN (@p2, @p3
 -- poll --
 -- Reads each lane's row, one entry of ready's primary key and two of parked_due_at. It
 -- looks for the newest ready row, because ghost records collect at the old end. It skips
--- locked rows: a lane being settled is not free, and an uncommitted row is not ready. A
--- served_at in the future means that the clock was set back. So does a lease_until there
--- without an owner.
+-- rows that are being written, such as an uncommitted message. It may return a lane whose row
+-- is only locked, which claim then skips. A served_at in the future means that the clock was
+-- set back. So does a lease_until there without an owner.
 SELECT TOP (@p2) l.lane, l.epoch, CASE WHEN (SELECT TOP (1) p.available_at FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]), READPAST, ROWLOCK, READCOMMITTEDLOCK)
          WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at) <= CAST(SYSUTCDATETIME() AS datetime2(6))
     OR (SELECT TOP (1) p.available_at FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]), READPAST, ROWLOCK, READCOMMITTEDLOCK)
@@ -595,25 +595,25 @@ ORDER BY p.available_at, p.pos
 -- By parked's primary key, in the order of the list.
 INSERT INTO [a]]b[].[]]]]; -- '] (lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay)
 SELECT p.lane, p.id, p.topic, p.[key], p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 ORDER BY n.nth
 
 -- surfacedTwice --
 -- By parked's primary key.
 UPDATE p
-SET state = 'dead', available_at = NULL, reason = @p3, twin = -p.pos
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+SET state = 'dead', available_at = NULL, reason = @p2, twin = -p.pos
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 
 -- deleteParked --
 -- By parked's primary key.
 DELETE p
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 
 -- boundReady --
 -- One range of ready's primary key.
@@ -681,9 +681,9 @@ SELECT l.lane FROM [a]]b[].[]]]]; -- '_lane] AS l WITH (UPDLOCK, READPAST, ROWLO
 -- blocked --
 -- Reads one entry of parked_blocked per key.
 SELECT n.key_hash
-FROM OPENJSON(@p1) WITH (key_hash bigint '$.k') AS n
+FROM OPENJSON(@p1) WITH (blocking int '$.b', lane int '$.l', key_hash bigint '$.k', head bigint '$.h') AS n
 WHERE (SELECT TOP (1) p.seq FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_blocked]))
-       WHERE p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash ORDER BY p.seq) IS NOT NULL
+       WHERE p.blocking = n.blocking AND p.lane = n.lane AND p.key_hash = n.key_hash ORDER BY p.seq) IS NOT NULL
 
 -- ready --
 -- By ready's primary key. Omits the payloads of blocked rows.
@@ -691,15 +691,15 @@ SELECT r.seq, 0, 0, r.lane, r.id, r.topic, r.[key], r.key_hash, r.type, r.conten
     CASE WHEN n.blocked = 0 THEN r.payload END, r.headers,
     DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), r.created_at), COALESCE(r.revision, 0), r.replay,
     DATEDIFF_BIG(microsecond, r.ready_at, CAST(SYSUTCDATETIME() AS datetime2(6))), n.blocked
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i', blocked int '$.b') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i', blocked int '$.b') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1))
-   ON r.lane = @p2 AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
+   ON r.lane = n.lane AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
 ORDER BY n.nth
 
 -- dueHeads --
 -- Scans parked_due_at.
 SELECT TOP (@p2) p.pos, p.id, p.seq, p.key_hash, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0) AS weight,
-    COALESCE((SELECT TOP (1) 1 FROM [a]]b[].[]]]]; -- '_parked] AS h WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_key]))
+    COALESCE((SELECT TOP (1) 1 FROM [a]]b[].[]]]]; -- '_parked] AS h WITH (FORCESEEK ([]]]]; -- '_parked_key] (lane, key_hash)))
         WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' ORDER BY h.seq), 0)
 FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]))
 WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6))
@@ -708,7 +708,7 @@ ORDER BY p.available_at, p.pos
 -- dueUnpaused --
 -- Like dueHeads, without the listed topics and types. An entry without a type matches any.
 SELECT TOP (@p3) p.pos, p.id, p.seq, p.key_hash, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0) AS weight,
-    COALESCE((SELECT TOP (1) 1 FROM [a]]b[].[]]]]; -- '_parked] AS h WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_key]))
+    COALESCE((SELECT TOP (1) 1 FROM [a]]b[].[]]]]; -- '_parked] AS h WITH (FORCESEEK ([]]]]; -- '_parked_key] (lane, key_hash)))
         WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' ORDER BY h.seq), 0)
 FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]))
 WHERE p.lane = @p2 AND p.state = 'retry' AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6))
@@ -720,7 +720,7 @@ ORDER BY p.available_at, p.pos
 -- shelfHeads --
 -- Like dueHeads, for a shelf.
 SELECT TOP (@p4) p.pos, p.id, p.seq, p.key_hash, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0) AS weight,
-    COALESCE((SELECT TOP (1) 1 FROM [a]]b[].[]]]]; -- '_parked] AS h WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_key]))
+    COALESCE((SELECT TOP (1) 1 FROM [a]]b[].[]]]]; -- '_parked] AS h WITH (FORCESEEK ([]]]]; -- '_parked_key] (lane, key_hash)))
         WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' ORDER BY h.seq), 0)
 FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]))
 WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at >= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND p.available_at < CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6))
@@ -729,13 +729,13 @@ ORDER BY p.available_at, p.pos
 -- dueHeld --
 -- Finds each key's next blocking row in parked_blocked, and the first held rows before that in parked_key.
 SELECT h.pos, h.id, h.seq, h.key_hash, h.weight, 0
-FROM OPENJSON(@p1) WITH (key_hash bigint '$.k', head bigint '$.h') AS n
+FROM OPENJSON(@p1) WITH (blocking int '$.b', lane int '$.l', key_hash bigint '$.k', head bigint '$.h') AS n
 OUTER APPLY (
     SELECT TOP (1) p.seq FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_blocked]))
-    WHERE p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash AND p.seq > n.head ORDER BY p.seq) AS b
+    WHERE p.blocking = n.blocking AND p.lane = n.lane AND p.key_hash = n.key_hash AND p.seq > n.head ORDER BY p.seq) AS b
 CROSS APPLY (
-    SELECT TOP (@p3) p.pos, p.id, p.seq, p.key_hash, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0) AS weight FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_key]))
-    WHERE p.lane = @p2 AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h
+    SELECT TOP (@p2) p.pos, p.id, p.seq, p.key_hash, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0) AS weight FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_key]))
+    WHERE p.lane = n.lane AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h
 WHERE b.seq IS NULL OR h.seq < b.seq
 
 -- readParked --
@@ -745,9 +745,9 @@ SELECT COALESCE(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.[key], p.
     DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.created_at), COALESCE(p.revision, 0), p.replay,
     DATEDIFF_BIG(microsecond, p.created_at, CAST(SYSUTCDATETIME() AS datetime2(6))), 0,
     DATEDIFF_BIG(microsecond, p.available_at, CAST(SYSUTCDATETIME() AS datetime2(6))), COALESCE(p.reason, 0x)
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 ORDER BY n.nth
 
 -- settle --
@@ -756,40 +756,40 @@ UPDATE [a]]b[].[]]]]; -- '_lane] SET lease_until = DATEADD(microsecond, CAST(@p1
 
 -- keysOfReady --
 SELECT DISTINCT r.key_hash
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1))
-   ON r.lane = @p2 AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
+   ON r.lane = n.lane AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
 WHERE r.key_hash IS NOT NULL
 
 -- keysOfParked --
 SELECT DISTINCT p.key_hash
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 WHERE p.key_hash IS NOT NULL
 
 -- archiveReady --
 INSERT INTO [a]]b[].[]]]]; -- '_done] (seq, lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
 SELECT r.seq, r.lane, r.id, r.topic, r.[key], r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 1, 'published'
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1))
-   ON r.lane = @p2 AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
+   ON r.lane = n.lane AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
 ORDER BY r.seq
 
 -- archiveParked --
 INSERT INTO [a]]b[].[]]]]; -- '_done] (seq, lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
 SELECT p.seq, p.lane, p.id, p.topic, p.[key], p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay, p.attempts + 1, 'published', p.reason
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 ORDER BY n.nth
 
 -- expireReady --
 INSERT INTO [a]]b[].[]]]]; -- '_done] (seq, lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
 SELECT r.seq, r.lane, r.id, r.topic, r.[key], r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 0, 'discarded', 0x69747320646561646c696e6520706173736564
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1))
-   ON r.lane = @p2 AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
+   ON r.lane = n.lane AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
 ORDER BY r.seq
 
 -- expireParked --
@@ -802,9 +802,9 @@ SELECT p.seq, p.lane, p.id, p.topic, p.[key], p.key_hash, p.type, p.content_type
         WHEN SUBSTRING(p.reason, 1978, 1) >= 0xe0 THEN 1977
         WHEN SUBSTRING(p.reason, 1977, 1) >= 0xf0 THEN 1976 ELSE 1979 END)
     ELSE 0x69747320646561646c696e6520706173736564 END
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 ORDER BY n.nth
 
 -- fail --
@@ -813,10 +813,10 @@ SELECT r.seq, r.lane, r.id, r.topic, r.[key], r.key_hash, r.type, r.content_type
     CASE WHEN n.blocking = 1 AND r.key_hash IS NOT NULL THEN 1 ELSE 0 END,
     CASE WHEN n.dead = 1 THEN 'dead' ELSE 'retry' END,
     CASE WHEN n.dead = 0 THEN DATEADD(microsecond, CAST(n.delay % 1000000 AS int), DATEADD(second, CAST(n.delay / 1000000 % 86400 AS int), DATEADD(day, CAST(n.delay / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) END, r.seq
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i', attempts int '$.a',
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i', attempts int '$.a',
     dead int '$.d', blocking int '$.b', delay bigint '$.w', reason varchar(max) '$.r') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1))
-   ON r.lane = @p2 AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
+   ON r.lane = n.lane AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
 ORDER BY r.seq
 
 -- failParked --
@@ -825,53 +825,53 @@ SET attempts = n.attempts, reason = CONVERT(varbinary(max), n.reason, 2),
     blocking = CASE WHEN n.blocking = 1 AND p.key_hash IS NOT NULL THEN 1 ELSE 0 END,
     state = CASE WHEN n.dead = 1 THEN 'dead' ELSE 'retry' END, parked_at = CAST(SYSUTCDATETIME() AS datetime2(6)),
     available_at = CASE WHEN n.dead = 0 THEN DATEADD(microsecond, CAST(n.delay % 1000000 AS int), DATEADD(second, CAST(n.delay / 1000000 % 86400 AS int), DATEADD(day, CAST(n.delay / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) END
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i', attempts int '$.a',
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i', attempts int '$.a',
     dead int '$.d', blocking int '$.b', delay bigint '$.w', reason varchar(max) '$.r') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 
 -- hold --
 INSERT INTO [a]]b[].[]]]]; -- '_parked] (seq, lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay, state, twin)
 SELECT r.seq, r.lane, r.id, r.topic, r.[key], r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 'held', r.seq
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1))
-   ON r.lane = @p2 AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
+   ON r.lane = n.lane AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
 ORDER BY r.seq
 
 -- deleteReady --
 DELETE r
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1))
-   ON r.lane = @p2 AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
+   ON r.lane = n.lane AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
 
 -- firstRows --
 -- Finds each key's first blocking row in parked_blocked, and its first held row in
 -- parked_key.
 SELECT n.key_hash, b.seq, h.seq, h.pos, h.id
-FROM OPENJSON(@p1) WITH (key_hash bigint '$.k') AS n
+FROM OPENJSON(@p1) WITH (blocking int '$.b', lane int '$.l', key_hash bigint '$.k', head bigint '$.h') AS n
 OUTER APPLY (
     SELECT TOP (1) p.seq FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_blocked]))
-    WHERE p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash ORDER BY p.seq) AS b
+    WHERE p.blocking = n.blocking AND p.lane = n.lane AND p.key_hash = n.key_hash ORDER BY p.seq) AS b
 OUTER APPLY (
     SELECT TOP (1) p.seq, p.pos, p.id FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_key]))
-    WHERE p.lane = @p2 AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h
+    WHERE p.lane = n.lane AND p.key_hash = n.key_hash AND p.state = 'held' ORDER BY p.seq) AS h
 
 -- demote --
 -- Holds each blocking retry that is not the first row of its key.
 UPDATE p
 SET state = 'held', blocking = 0, available_at = NULL
-FROM OPENJSON(@p1) WITH (key_hash bigint '$.k', head bigint '$.h') AS n
+FROM OPENJSON(@p1) WITH (blocking int '$.b', lane int '$.l', key_hash bigint '$.k', head bigint '$.h') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_blocked]))
-   ON p.blocking = 1 AND p.lane = @p2 AND p.key_hash = n.key_hash AND p.seq > n.head
+   ON p.blocking = n.blocking AND p.lane = n.lane AND p.key_hash = n.key_hash AND p.seq > n.head
 WHERE p.state = 'retry'
 
 -- promote --
 -- By parked's primary key.
 UPDATE p
 SET state = 'retry', blocking = 1, available_at = CAST(SYSUTCDATETIME() AS datetime2(6))
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 
 -- stats --
 -- Counts entries of ready's primary key, parked_due_at and parked_blocked, up to the limit.
@@ -919,64 +919,64 @@ SELECT CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128))
 -- edit --
 -- By parked's primary key, under the lane row's lock.
 UPDATE p
-SET headers = @p3, payload = @p4
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+SET headers = @p2, payload = @p3
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 
 -- requeueWaiting --
 UPDATE p
 SET available_at = CAST(SYSUTCDATETIME() AS datetime2(6))
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 
 -- requeueUnplaced --
 UPDATE p
 SET state = 'scheduled', twin = 0, available_at = CAST(SYSUTCDATETIME() AS datetime2(6)), attempts = 0
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 
 -- requeueKeyless --
 UPDATE p
 SET state = 'retry', available_at = CAST(SYSUTCDATETIME() AS datetime2(6)), attempts = 0
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 
 -- requeueKeyed --
 -- Holds the rows. Then demote and promote pick each key's head.
 UPDATE p
 SET state = 'held', blocking = 0, available_at = NULL, attempts = 0
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 
 -- discard --
 -- By parked's primary key, under the lane row's lock.
 INSERT INTO [a]]b[].[]]]]; -- '_done] (seq, lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
 SELECT p.seq, p.lane, p.id, p.topic, p.[key], p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay, p.attempts, 'discarded', 
     CASE WHEN p.state = 'scheduled' THEN CAST(CONCAT('[outbox due] ', DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.available_at)) AS varbinary(2000)) ELSE p.reason END
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
-   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 ORDER BY n.nth
 
 -- countReady --
 -- By ready's primary key, under the lane row's lock.
 SELECT COUNT(*)
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1))
-   ON r.lane = @p2 AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
+   ON r.lane = n.lane AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
 
 -- discardReady --
 -- Like countReady.
 INSERT INTO [a]]b[].[]]]]; -- '_done] (seq, lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
 SELECT r.seq, r.lane, r.id, r.topic, r.[key], r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 0, 'discarded'
-FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1))
-   ON r.lane = @p2 AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
+   ON r.lane = n.lane AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
 ORDER BY r.seq
 
 -- clock --
@@ -988,7 +988,7 @@ SELECT DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CA
 -- of all the id's done rows, so each replay is distinct.
 INSERT INTO [a]]b[].[]]]]; -- '] (lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay)
 SELECT d.lane, d.id, d.topic, d.[key], d.key_hash, d.type, d.content_type, d.payload, d.headers, d.created_at, d.revision,
-    1 + (SELECT MAX(o.replay) FROM [a]]b[].[]]]]; -- '_done] AS o WITH (FORCESEEK, INDEX ([]]]]; -- '_done_id])) WHERE o.id = d.id)
+    1 + (SELECT TOP (1) o.replay FROM [a]]b[].[]]]]; -- '_done] AS o WITH (FORCESEEK, INDEX ([]]]]; -- '_done_id])) WHERE o.id = d.id ORDER BY o.replay DESC)
 FROM OPENJSON(@p1) WITH (nth int '$.n', done_at bigint '$.t', pos bigint '$.p') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_done] AS d WITH (FORCESEEK, INDEX (1))
    ON d.done_at = CAST(DATEADD(microsecond, CAST(n.done_at % 1000000 AS int), DATEADD(second, CAST(n.done_at / 1000000 % 86400 AS int), DATEADD(day, CAST(n.done_at / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND d.pos = n.pos
@@ -1012,9 +1012,10 @@ INNER LOOP JOIN [a]]b[].[]]]]; -- '_done] AS d WITH (FORCESEEK, INDEX (1))
 -- purgeDue --
 -- A session that waited for the lock sees the new purge_at and gets no row. That time may
 -- be after the session's own. Only one that is an interval ahead shows a clock set back.
-SELECT m.one FROM [a]]b[].[]]]]; -- '_meta] AS m WITH (FORCESEEK, INDEX (1), UPDLOCK, ROWLOCK, READCOMMITTEDLOCK)
-WHERE m.one = 1 AND (m.purge_at <= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6))
-    OR m.purge_at > CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6)))
+-- A table of one row needs no plan hint.
+SELECT m.one FROM [a]]b[].[]]]]; -- '_meta] AS m WITH (UPDLOCK, ROWLOCK, READCOMMITTEDLOCK)
+WHERE m.purge_at <= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6))
+   OR m.purge_at > CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6))
 
 -- claimPurge --
 -- Runs under purgeDue's lock.
@@ -1027,7 +1028,7 @@ SELECT COUNT(*) FROM (
     WHERE d.done_at <= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6))) AS c
 
 -- forget --
--- By the primary key; the rows are locked.
+-- By the primary key. It waits for any session that has locked one of the rows.
 DELETE i
 FROM OPENJSON(@p1) WITH (consumer varchar(64) '$.c', message varchar(64) '$.m') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_inbox] AS i WITH (FORCESEEK, INDEX (1))
@@ -1065,14 +1066,15 @@ SELECT COUNT(*) FROM [a]]b[].[]]]]; -- '_inbox] AS i WITH (FORCESEEK, INDEX (1),
 WHERE i.consumer_hash = CAST(@p1 AS binary(32)) AND i.message_hash = CAST(@p2 AS binary(32))
 
 -- choosePurgeInbox --
--- Scans inbox_recorded_at, oldest first.
+-- Scans inbox_recorded_at, oldest first. It locks the index's entries, so that another purge
+-- skips them. It does not lock the rows.
 SELECT TOP (@p2) i.consumer_hash, i.message_hash
 FROM [a]]b[].[]]]]; -- '_inbox] AS i WITH (FORCESEEK, INDEX ([]]]]; -- '_inbox_recorded_at]), UPDLOCK, READPAST, ROWLOCK, READCOMMITTEDLOCK)
 WHERE i.recorded_at <= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6))
 ORDER BY i.recorded_at
 
 -- purgeInbox --
--- By the primary key; the rows are locked.
+-- By the primary key. It waits for any session that has locked one of the rows.
 DELETE i
 FROM OPENJSON(@p1) WITH (consumer varchar(64) '$.c', message varchar(64) '$.m') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_inbox] AS i WITH (FORCESEEK, INDEX (1))
@@ -1157,7 +1159,7 @@ WHERE b.pos < @p1 AND b.ended = 0
 ORDER BY b.pos DESC
 
 -- viewLanes --
--- Waits for any session that is changing a lane.
+-- Skips no lane. With READ_COMMITTED_SNAPSHOT OFF, it waits for any session that is changing one.
 SELECT l.lane, l.owner, l.epoch, DATEDIFF_BIG(microsecond, CAST(SYSUTCDATETIME() AS datetime2(6)), l.lease_until),
     CASE WHEN l.served_at > CAST('1970-01-01T00:00:00' AS datetime2(6)) THEN DATEDIFF_BIG(microsecond, l.served_at, CAST(SYSUTCDATETIME() AS datetime2(6))) END
 FROM [a]]b[].[]]]]; -- '_lane] AS l
@@ -1293,21 +1295,22 @@ WHERE c.kind = @p1 AND c.name = @p2 AND c.number = @p3
 UPDATE [a]]b[].[]]]]; -- '_control] SET number = @p3, value = @p4 WHERE kind = @p1 AND name = @p2
 
 -- swapAll --
--- A session that waited for a row sees its new number, or fails under SNAPSHOT. @p3 is an output parameter.
+-- A session that waited for a row sees its new number, or fails under SNAPSHOT. @p2 is an output parameter.
 UPDATE c
 SET number = n.number, value = CONVERT(varbinary(max), n.value, 2)
-FROM OPENJSON(@p1) WITH (name varchar(256) '$.name', old_number bigint '$.old', number bigint '$.number', value varchar(max) '$.value') AS n
+FROM OPENJSON(@p1) WITH (kind varchar(32) '$.kind', name varchar(256) '$.name', old_number bigint '$.old', number bigint '$.number',
+    value varchar(max) '$.value') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_control] AS c WITH (FORCESEEK, INDEX (1))
-   ON c.kind = @p2 AND c.name = CONVERT(varbinary(128), n.name, 2) AND c.number = n.old_number;
-SET @p3 = @@ROWCOUNT
+   ON c.kind = CONVERT(varbinary(16), n.kind, 2) AND c.name = CONVERT(varbinary(128), n.name, 2) AND c.number = n.old_number;
+SET @p2 = @@ROWCOUNT
 
 -- deleteEntry --
 -- Runs under lockEntry's lock.
 DELETE FROM [a]]b[].[]]]]; -- '_control] WHERE kind = @p1 AND name = @p2
 
 -- shelves --
--- Reads each lane's row and one entry of parked_due_at. It waits for locked
--- rows: a shelf that it skipped would seem empty.
+-- Reads each lane's row and one entry of parked_due_at. It skips no row, because a shelf would
+-- then seem empty. With READ_COMMITTED_SNAPSHOT OFF, it waits for the rows that are being written.
 SELECT l.lane, l.epoch, CASE WHEN l.owner = 0x THEN 0 ELSE 1 END, CASE WHEN (l.owner = 0x OR l.lease_until <= CAST(SYSUTCDATETIME() AS datetime2(6)) OR l.owner = @p1) THEN 1 ELSE 0 END,
     DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), s.available_at)
 FROM [a]]b[].[]]]]; -- '_lane] AS l CROSS APPLY (

@@ -77,9 +77,7 @@ func (t *translator) meet(m []string, rest string) string {
 func (t *translator) keyRange(table string, hints []string, text string) string {
 	index := ""
 	for _, hint := range hints {
-		if name, ok := strings.CutPrefix(hint, "INDEX "); ok {
-			index = t.name(t.part(name))
-		}
+		index = cmp.Or(index, t.index(hint))
 	}
 	within, clause := "true", clauseEnd.Split(text, 2)[0]
 	if strings.Contains(clause, " OR ") {

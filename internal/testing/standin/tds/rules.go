@@ -153,8 +153,8 @@ func (t *translator) hints(m []string) string {
 	table, hints := t.name(m[1]), t.list(m[3])
 	lock := ""
 	for _, hint := range hints {
-		if index, ok := strings.CutPrefix(hint, "INDEX "); ok {
-			t.checks += "call sys.need_index(" + literal(table) + ", " + literal(t.name(t.part(index))) + ");"
+		if index := t.index(hint); index != "" {
+			t.checks += "call sys.need_index(" + literal(table) + ", " + literal(index) + ");"
 			continue
 		}
 		switch hint {
@@ -176,6 +176,16 @@ func (t *translator) hints(m []string) string {
 		}
 	}
 	return m[1] + m[2] + lock
+}
+
+// index returns the index that a hint names, if any. In FORCESEEK, its columns follow it.
+func (t *translator) index(hint string) string {
+	kind, group, _ := strings.Cut(hint, " ")
+	if group == "" || kind != "INDEX" && kind != "FORCESEEK" {
+		return ""
+	}
+	name, _, _ := strings.Cut(t.part(group), " ")
+	return t.name(name)
 }
 
 // shared are the keywords and functions that precede a parenthesis in both languages.
