@@ -5,12 +5,6 @@ using System.Linq;
 using System.Text.RegularExpressions;
 using Microsoft.SqlServer.TransactSql.ScriptDom;
 
-// A Section is the text under one heading of a golden file.
-class Section
-{
-    public string Title, Text;
-}
-
 // Check reports the errors in the files that its arguments name.
 static class Check
 {
@@ -28,6 +22,27 @@ static class Check
         "EXEC outbox_cancel @wrong = 1",
         "CREATE OR ALTER PROCEDURE planted AS SELECT wrong FROM outbox",
         "GRANT UPDATE (wrong) ON OBJECT::outbox TO outbox_relay",
+
+        // Forced seeks. No condition can be sought:
+        "SELECT TOP (1) wrong.seq FROM outbox AS wrong WITH (FORCESEEK, INDEX (1)) ORDER BY wrong.lane",
+        "SELECT 1 FROM outbox AS wrong WITH (FORCESEEK, INDEX (outbox_id)) WHERE wrong.lane = @p1",
+        "SELECT 1 FROM outbox AS wrong WITH (FORCESEEK, INDEX (1)) WHERE wrong.lane = @p1 OR wrong.seq = @p2",
+        "SELECT 1 FROM outbox AS wrong WITH (FORCESEEK, INDEX (1)) WHERE wrong.lane = wrong.replay",
+        "SELECT 1 FROM outbox AS wrong WITH (FORCESEEK (1 (lane, seq))) WHERE wrong.lane = @p1",
+        "SELECT 1 FROM outbox AS wrong WITH (FORCESEEK (1 (seq))) WHERE wrong.lane = @p1 AND wrong.seq = @p2",
+        "SELECT 1 FROM outbox AS wrong WITH (FORCESEEK) WHERE wrong.lane = @p1",
+        // A CHECK implies the condition:
+        "SELECT 1 FROM outbox_meta AS wrong WITH (FORCESEEK, INDEX (1)) WHERE wrong.one = 1",
+        "SELECT 1 FROM outbox AS wrong WITH (FORCESEEK, INDEX (1)) WHERE wrong.lane >= 0",
+        "SELECT 1 FROM outbox_parked AS wrong WITH (FORCESEEK, INDEX (outbox_parked_blocked)) WHERE wrong.blocking BETWEEN 0 AND 1",
+        // A constant satisfies the hint:
+        "DELETE wrong FROM outbox_done AS d JOIN outbox AS wrong WITH (FORCESEEK, INDEX (1)) ON wrong.lane = @p1 AND wrong.seq = d.seq",
+        "SELECT 1 FROM outbox_done AS d JOIN outbox AS wrong WITH (FORCESEEK, INDEX (1)) ON d.lane = wrong.lane AND d.seq = wrong.seq WHERE d.lane = @p1",
+        "SELECT (SELECT TOP (1) 1 FROM outbox AS wrong WITH (FORCESEEK, INDEX (1)) WHERE wrong.lane = d.lane AND wrong.seq = d.seq) FROM outbox_done AS d WHERE d.lane = @p1",
+        "SELECT 1 FROM outbox_done AS d JOIN outbox_parked AS wrong WITH (FORCESEEK (outbox_parked_blocked (blocking, lane))) " +
+            "ON wrong.blocking = 1 AND wrong.lane = @p1 AND wrong.key_hash = d.key_hash",
+        // A correlated aggregate:
+        "SELECT (SELECT MAX(wrong.seq) FROM outbox AS wrong WITH (FORCESEEK, INDEX (1)) WHERE wrong.lane = l.lane) FROM outbox_lane AS l",
     };
 
     static int Main(string[] files)
@@ -36,7 +51,7 @@ static class Check
         var planted = Faults.Select((text, i) => new Section { Title = $"fault {i}", Text = text.Replace("wrong", Word(i)) });
         var all = ours.Concat(planted).ToList();
         var parsed = all.Where(s => !SyntaxErrors(s).Any()).ToList();
-        var errors = all.Except(parsed).SelectMany(SyntaxErrors).Concat(new Model().Resolve(parsed)).Distinct().ToList();
+        var errors = all.Except(parsed).SelectMany(SyntaxErrors).Concat(new Model().Resolve(parsed)).Concat(Seek.Errors(parsed)).Distinct().ToList();
         for (var i = 0; i < Faults.Length; i++)
         {
             var found = errors.RemoveAll(error => error.Contains(Word(i)));

@@ -1,5 +1,4 @@
 using System.Collections.Generic;
-using System.IO;
 using System.Linq;
 using System.Text.RegularExpressions;
 using Microsoft.SqlServer.Dac.Model;
@@ -23,11 +22,11 @@ class Model
     {
         foreach (var role in new[] { "producer", "relay", "operator", "consumer" })
             model.AddObjects($"CREATE ROLE outbox_{role}");
-        var statements = sections.SelectMany(Batches).SelectMany(b => b.Statements).ToList();
+        var statements = sections.SelectMany(s => s.Batches()).SelectMany(b => b.Statements).ToList();
         var additions = statements.OfType<AlterTableAddTableElementStatement>().ToList();
         foreach (var section in sections)
         {
-            foreach (var batch in Batches(section))
+            foreach (var batch in section.Batches())
             {
                 foreach (var table in batch.Statements.OfType<CreateTableStatement>())
                     AddColumns(table, additions);
@@ -53,14 +52,6 @@ class Model
             return;
         }
         model.AddObjects(definition);
-    }
-
-    // Batches parses a section, with every outbox renamed to dbo.outbox.
-    static IEnumerable<TSqlBatch> Batches(Section section)
-    {
-        var text = section.Text.Replace("[]]]]; -- ''", "[outbox").Replace("[]]]]; -- '", "[outbox");
-        text = Regex.Replace(text, @"\[([^\]\n]|\]\])+\]\.(?=\[outbox)", "[dbo].");
-        return ((TSqlScript)new TSql150Parser(true).Parse(new StringReader(text), out _)).Batches;
     }
 
     static bool IsDefinition(TSqlStatement s) =>
