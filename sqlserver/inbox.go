@@ -16,7 +16,7 @@ import (
 // Record inserts the message id for the consumer. A duplicate fails only the statement and
 // leaves the transaction usable.
 func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID string) (fresh bool, err error) {
-	_, err = tx.ExecContext(ctx, s.sql.record, hash(consumer), hash(messageID), []byte(consumer), []byte(messageID))
+	err = sqlstore.Exec(ctx, tx, s.sql.record, hash(consumer), hash(messageID), []byte(consumer), []byte(messageID))
 	if isDuplicate(err) {
 		return false, nil
 	}
@@ -35,7 +35,7 @@ var (
 
 // Glance implements [optional.Glancer]. The statement's hints override the session's isolation level.
 func (s *store) Glance(ctx context.Context, db dialect.DB, consumer, id string) bool {
-	n, err := dialect.LookUp(ctx, db, s.sql.recorded, hash(consumer), hash(id))
+	n, err := sqlstore.LookUp(ctx, db, s.sql.recorded, hash(consumer), hash(id))
 	return err == nil && n.V > 0
 }
 

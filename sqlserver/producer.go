@@ -110,7 +110,7 @@ func (b *batch) send(ctx context.Context, tx dialect.Tx) error {
 	if len(b.rows) == 0 {
 		return nil
 	}
-	_, err := tx.ExecContext(ctx, b.text, mssql.VarCharMax(sqlstore.JSON(b.rows)))
+	err := sqlstore.Exec(ctx, tx, b.text, mssql.VarCharMax(sqlstore.JSON(b.rows)))
 	b.rows, b.bytes = nil, 0
 	return markOtherKey(err, b.index)
 }

@@ -28,7 +28,7 @@ import (
 //   - FORCESEEK, INDEX and LOOP JOIN fix the plan even if statistics are stale. A scan
 //     would wait for and lock producers' rows. INDEX (1) is the clustered index.
 //   - FORCESEEK needs a condition on the index's first column, or the statement fails with error 8622. A literal
-//     that a CHECK implies does not count. A correlated MAX may fail too, so lookups use TOP (1).
+//     that a CHECK implies may not count. A correlated MAX may fail too, so lookups use TOP (1).
 //   - Any such condition satisfies FORCESEEK. With lane = @p2 beside a join, the server could read the whole
 //     lane for each joined row. So a list's entries carry even the leading columns that are the same in all.
 //     .ci/tsql checks these two rules.

@@ -42,7 +42,7 @@ func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 
 // LastRevision reads and locks the key's row.
 func (s *store) LastRevision(ctx context.Context, tx dialect.Tx, at dialect.Revision) (int64, error) {
-	last, err := dialect.LookUp(ctx, tx, s.sql.lastRevision, at.KeyHash, []byte(at.Key))
+	last, err := sqlstore.LookUp(ctx, tx, s.sql.lastRevision, at.KeyHash, []byte(at.Key))
 	return last.V, err
 }
 
@@ -52,9 +52,9 @@ func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at 
 	if err := begin(ctx, tx, s.sql.beginProgress, row...); err != nil {
 		return 0, err
 	}
-	last, err := dialect.LookUp(ctx, tx, s.sql.lastProgress, row...)
+	last, err := sqlstore.LookUp(ctx, tx, s.sql.lastProgress, row...)
 	if err == nil && last.V == at.Number-1 {
-		_, err = tx.ExecContext(ctx, s.sql.setProgress, append(row, at.Number)...)
+		err = sqlstore.Exec(ctx, tx, s.sql.setProgress, append(row, at.Number)...)
 	}
 	return last.V, err
 }
@@ -70,8 +70,7 @@ func (s *store) SetProgress(ctx context.Context, tx dialect.Tx, consumer string,
 	if err := begin(ctx, tx, s.sql.beginProgress, row...); err != nil {
 		return err
 	}
-	_, err := tx.ExecContext(ctx, s.sql.setProgress, append(row, at.Number)...)
-	return err
+	return sqlstore.Exec(ctx, tx, s.sql.setProgress, append(row, at.Number)...)
 }
 
 // errHidden is a [dialect.Conflict].
@@ -80,9 +79,9 @@ var errHidden = errors.New("another transaction created the key's row after this
 // begin creates a key's row unless it exists. If another transaction wins the race, a second attempt finds that row. At
 // SNAPSHOT isolation the row stays invisible, so begin fails: later updates would silently match nothing.
 func begin(ctx context.Context, tx dialect.Tx, statement string, args ...any) error {
-	_, err := tx.ExecContext(ctx, statement, args...)
+	err := sqlstore.Exec(ctx, tx, statement, args...)
 	if isDuplicate(err) {
-		_, err = tx.ExecContext(ctx, statement, args...)
+		err = sqlstore.Exec(ctx, tx, statement, args...)
 	}
 	if isDuplicate(err) {
 		return fmt.Errorf("%w: %w", errHidden, err)

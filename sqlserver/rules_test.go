@@ -1,6 +1,8 @@
 package sqlserver_test
 
 import (
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -152,6 +154,24 @@ func TestRules(t *testing.T) {
 	}
 	if !slices.Equal(lock, locks) {
 		t.Errorf("the statements with UPDLOCK are %q, want %q", lock, locks)
+	}
+}
+
+// Only the functions of sqlstore name the statement in error 8622.
+func TestStatementsGoThroughSQLStore(t *testing.T) {
+	direct := regexp.MustCompile(`\b(?:tx|db)\.(?:Exec|Query)Context\(|dialect\.LookUp\(`)
+	files, err := filepath.Glob("*.go")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found the files %q: %v", files, err)
+	}
+	for _, file := range files {
+		code, err := os.ReadFile(filepath.Clean(file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if call := direct.Find(code); call != nil && !strings.HasSuffix(file, "_test.go") {
+			t.Errorf("%s has %s: use package sqlstore", file, call)
+		}
 	}
 }
 

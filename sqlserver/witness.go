@@ -21,7 +21,7 @@ func (s *store) Verify(ctx context.Context, tx dialect.Tx, w dialect.Witness) er
 // RecordAfter implements [optional.VerifyingRecorder].
 func (s *store) RecordAfter(ctx context.Context, tx dialect.Tx, w dialect.Witness, id string) (fresh bool, err error) {
 	args := append(witnessArgs(w), hash(w.Consumer), hash(id), []byte(w.Consumer), []byte(id))
-	_, err = tx.ExecContext(ctx, s.sql.recordAfter, args...)
+	err = sqlstore.Exec(ctx, tx, s.sql.recordAfter, args...)
 	_, isNull := reported(err, 515)
 	switch {
 	case isDuplicate(err):

@@ -3,7 +3,8 @@
 // replay.
 //
 // It contains no SQL and knows no engine. Each engine keeps its statements, its locking
-// and its handling of errors.
+// and its handling of errors. Only plan.go knows an error's number, because that error needs
+// the statement that failed.
 //
 // # Files
 //

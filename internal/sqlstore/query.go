@@ -17,7 +17,13 @@ type Querier interface {
 // session options can distort.
 func Exec(ctx context.Context, tx dialect.Tx, statement string, args ...any) error {
 	_, err := tx.ExecContext(ctx, statement, args...)
-	return err
+	return explainPlan(err, statement)
+}
+
+// LookUp is [dialect.LookUp], with the same errors as the other functions here.
+func LookUp(ctx context.Context, tx any, statement string, args ...any) (sql.Null[int64], error) {
+	n, err := dialect.LookUp(ctx, tx, statement, args...)
+	return n, explainPlan(err, statement)
 }
 
 // QueryRow scans the first row of a query and reports whether there was one. Unlike [sql.Tx.QueryRowContext], it
@@ -35,7 +41,11 @@ func QueryRow(ctx context.Context, q Querier, into []any, statement string, args
 
 // Each calls scan for every row of a query. It reads the result to its end, because an
 // error may follow the last row.
-func Each(ctx context.Context, q Querier, scan func(*sql.Rows) error, statement string, args ...any) (err error) {
+func Each(ctx context.Context, q Querier, scan func(*sql.Rows) error, statement string, args ...any) error {
+	return explainPlan(each(ctx, q, scan, statement, args...), statement)
+}
+
+func each(ctx context.Context, q Querier, scan func(*sql.Rows) error, statement string, args ...any) (err error) {
 	rows, err := q.QueryContext(ctx, statement, args...)
 	if err != nil {
 		return err

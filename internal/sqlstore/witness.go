@@ -8,7 +8,7 @@ import (
 
 // Verify runs a query that selects 1 if a witness holds. It returns [dialect.ErrStale] for any other result.
 func Verify(ctx context.Context, tx dialect.Tx, query string, args ...any) error {
-	holds, err := dialect.LookUp(ctx, tx, query, args...)
+	holds, err := LookUp(ctx, tx, query, args...)
 	if err == nil && holds.V != 1 {
 		return dialect.ErrStale
 	}

@@ -16,7 +16,10 @@ type serverError struct {
 
 func (e *serverError) Error() string { return e.message }
 
-var errUntypedNull = errors.New("NULL has no type")
+var (
+	errUntypedNull = errors.New("NULL has no type")
+	errNoPlan      = &serverError{8622, "the hints allow no plan"}
+)
 
 const (
 	syntaxError    = 102

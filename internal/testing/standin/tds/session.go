@@ -1,6 +1,7 @@
 package tds
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -182,7 +183,18 @@ func (s *session) syncTimeout(ctx context.Context) error {
 	return s.control(ctx, "SET lock_timeout = 0"+s.lockTimeout)
 }
 
+// batch runs a batch, unless the server's [Planner] refuses it.
 func (s *session) batch(ctx context.Context, text string, args map[string]value) error {
+	switch p := s.server.planner.Load(); {
+	case p == nil || !p.Refuses(text):
+		return s.run(ctx, text, args)
+	case p.Late:
+		return cmp.Or(s.run(ctx, text, args), error(errNoPlan))
+	}
+	return errNoPlan
+}
+
+func (s *session) run(ctx context.Context, text string, args map[string]value) error {
 	statements, err := translate(text)
 	if err != nil {
 		return err

@@ -51,6 +51,7 @@ type Server struct {
 	stop       context.CancelFunc
 	sessions   sync.WaitGroup
 	watcher    atomic.Pointer[func(string)]
+	planner    atomic.Pointer[Planner]
 	secrets    sync.Map // by user
 	secondary  atomic.Bool
 	options    Options
@@ -122,6 +123,19 @@ func (s *Server) Exec(ctx context.Context, sql string) error { return execOnce(c
 func (s *Server) Watch(f func(text string)) (stop func()) {
 	s.watcher.Store(&f)
 	return func() { s.watcher.Store(nil) }
+}
+
+// A Planner makes batches fail with error 8622, as if their hints allowed no plan.
+type Planner struct {
+	Refuses func(text string) bool
+	// Late lets the batch run first, so that the error follows its rows.
+	Late bool
+}
+
+// Plan asks p about every batch, until stop is called.
+func (s *Server) Plan(p Planner) (stop func()) {
+	s.planner.Store(&p)
+	return func() { s.planner.Store(nil) }
 }
 
 // Close ends all sessions and drops the database.
