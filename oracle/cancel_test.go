@@ -207,6 +207,21 @@ func TestCancelledTransaction(t *testing.T) {
 	}
 }
 
+// TestTransactionOutlivesBreak checks that a caller may go on after one statement's context has ended.
+func TestTransactionOutlivesBreak(t *testing.T) {
+	got := emulate(t, guarded, 1, 0, func(short context.Context, db *sql.DB) error {
+		return byHand(t.Context(), db, func(tx *sql.Tx) error {
+			if _, err := tx.ExecContext(short, change); err == nil {
+				t.Error("the first statement was not interrupted")
+			}
+			return changeTwice(t.Context(), tx)
+		})
+	})
+	if got.err != nil || !got.committed || got.next != nil {
+		t.Errorf("got %+v, want a commit and no error", got)
+	}
+}
+
 // TestUnguardedPool shows that the emulation reproduces both faults of plain go-ora: a partial commit, and a break that
 // fails the next call.
 func TestUnguardedPool(t *testing.T) {
