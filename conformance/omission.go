@@ -68,12 +68,15 @@ func (r *Result) explain(all []omission) {
 	var reasons []string
 	r.NotApplicable = len(all) > 0
 	for _, o := range all {
-		reasons = appendNew(reasons, o.why)
-		r.Remedies = appendNew(r.Remedies, o.remedy)
+		reasons = appendNew(reasons, oneLine(o.why))
+		r.Remedies = appendNew(r.Remedies, oneLine(o.remedy))
 		r.NotApplicable = r.NotApplicable && o.cannotApply
 	}
 	r.Reason = strings.Join(reasons, "; ")
 }
+
+// oneLine joins the lines of a text for a table. Some drivers' errors have several.
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // hasGap reports whether r leaves something unproven that applies to the engine.
 func (r Result) hasGap() bool {

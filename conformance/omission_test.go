@@ -78,3 +78,12 @@ func TestUndeclaredSingleWriterIsAGap(t *testing.T) {
 		t.Errorf("got %#v, want a gap that names Capabilities.SingleWriter", res)
 	}
 }
+
+func TestGapWithADriversErrorTakesOneLine(t *testing.T) {
+	const failure = "ORA-00942: table or view does not exist\n error occur at position: 14"
+	const want = "no count: ORA-00942: table or view does not exist error occur at position: 14"
+	res := skipped(gap("no count: "+failure, "no count: "+failure))
+	if res.Reason != want || res.Remedies[0] != want {
+		t.Errorf("got the reason %q and the remedies %q, want %q", res.Reason, res.Remedies, want)
+	}
+}
