@@ -67,7 +67,8 @@ func (g garbler) Read(b []byte) (int, error) {
 
 // TestGarbledAnswer damages the answer to each call in turn: to a statement, a fetch, the closing of a cursor and so on.
 func TestGarbledAnswer(t *testing.T) {
-	query := func(rows *sql.Rows, err error) error {
+	drain := func(query func() (*sql.Rows, error)) error {
+		rows, err := query()
 		if err != nil {
 			return err
 		}
@@ -77,8 +78,10 @@ func TestGarbledAnswer(t *testing.T) {
 		return rows.Err()
 	}
 	for name, run := range map[string]func(context.Context, *sql.DB) error{
-		"Ping":  func(ctx context.Context, db *sql.DB) error { return db.PingContext(ctx) },
-		"Query": func(ctx context.Context, db *sql.DB) error { return query(db.QueryContext(ctx, "SELECT a FROM t")) },
+		"Ping": func(ctx context.Context, db *sql.DB) error { return db.PingContext(ctx) },
+		"Query": func(ctx context.Context, db *sql.DB) error {
+			return drain(func() (*sql.Rows, error) { return db.QueryContext(ctx, "SELECT a FROM t") })
+		},
 		"Prepared": func(ctx context.Context, db *sql.DB) error {
 			conn, err := db.Conn(ctx)
 			if err != nil {
@@ -90,7 +93,7 @@ func TestGarbledAnswer(t *testing.T) {
 				return err
 			}
 			defer stmt.Close()
-			return query(stmt.QueryContext(ctx))
+			return drain(func() (*sql.Rows, error) { return stmt.QueryContext(ctx) })
 		},
 		"Transaction": statementsOnly,
 	} {

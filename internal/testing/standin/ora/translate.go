@@ -42,6 +42,7 @@ func apply(rules []rule, text string) string {
 var rules = []rule{
 	// Queries.
 	rewrite(`:(\d+)`, `$$$1`),
+	rewrite(`#`, `_number`),
 	rewrite(`\bNVL\(`, `COALESCE(`),
 	rewrite(`\bSYSTIMESTAMP\b`, `statement_timestamp()`),
 	rewrite(` / (\d+)`, ` / $1.000000`), // no integer division

@@ -54,11 +54,11 @@ func decodeNumber(encoded []byte) string {
 	if encoded[0] < zeroNumber {
 		sign, encoded = "-", complement(bytes.TrimSuffix(encoded, []byte{endMark}))
 	}
-	decimal := "0."
+	var fraction []byte
 	for _, digit := range encoded[1:] {
-		decimal += fmt.Sprintf("%02d", digit-1)
+		fraction = fmt.Appendf(fraction, "%02d", digit-1)
 	}
-	n, _ := new(big.Rat).SetString(fmt.Sprint(sign, decimal, "e", 2*(int(encoded[0])-zeroExponent)))
+	n, _ := new(big.Rat).SetString(fmt.Sprintf("%s0.%se%d", sign, fraction, 2*(int(encoded[0])-zeroExponent)))
 	places, _ := n.FloatPrec()
 	return n.FloatString(places)
 }

@@ -129,7 +129,7 @@ func (s *Server) serve(ctx context.Context, socket net.Conn, db Database) {
 	defer c.session.Close(context.WithoutCancel(ctx))
 	for c.in.await() {
 		s.calls.Add(1)
-		if c.call(link.interruptible) != nil {
+		if c.call(link.interruptible) != nil { //nolint:contextcheck // the link derives it from ctx
 			return
 		}
 	}

@@ -89,9 +89,17 @@ func TestValues(t *testing.T) {
 	long := bytes.Repeat([]byte{0, 0xFE, 0xFF}, 40000)
 	type pair struct{ send, want any }
 	pairs := []pair{
-		{"", nil}, {"é🔑", "é🔑"}, {strings.Repeat("x", 5000), strings.Repeat("x", 5000)}, {goora.Clob{String: "é🔑", Valid: true}, "é🔑"},
-		{long[:252], long[:252]}, {long[:253], long[:253]}, {goora.Blob{Data: long}, long}, {goora.Blob{}, nil},
-		{0.5, "0.5"}, {-123.045, "-123.045"}, {uint64(math.MaxUint64), "18446744073709551615"},
+		{"", nil},
+		{"é🔑", "é🔑"},
+		{strings.Repeat("x", 5000), strings.Repeat("x", 5000)},
+		{goora.Clob{String: "é🔑", Valid: true}, "é🔑"},
+		{long[:252], long[:252]},
+		{long[:253], long[:253]},
+		{goora.Blob{Data: long}, long},
+		{goora.Blob{}, nil},
+		{0.5, "0.5"},
+		{-123.045, "-123.045"},
+		{uint64(math.MaxUint64), "18446744073709551615"},
 		{time.Date(2027, 1, 4, 12, 0, 0, 5000, time.FixedZone("", 3600)), "2027-01-04 11:00:00.000005 +0000 UTC"},
 	}
 	for _, n := range []int64{math.MinInt64, -101, -100, -1, 0, 1, 99, 100, 10001, math.MaxInt64} {
