@@ -20,7 +20,7 @@ var codes = map[string]int{
 	"25006": 16000, // read-only
 	"28000": 1045,  // no privilege to log in
 	"28P01": 1017,  // wrong password
-	"3F000": 942,   // no such schema
+	"3F000": 1918,  // no such schema
 	"40001": 8177,  // cannot serialize
 	"40P01": 60,    // deadlock
 	"42501": 1031,  // no privilege

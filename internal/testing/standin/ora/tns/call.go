@@ -43,6 +43,7 @@ type conn struct {
 	out     writer
 	session Session
 	cursors map[int]*cursor
+	current int             // the id of this call's cursor, or 0; go-ora takes it from every status, even after an error
 	lobs    map[string]*lob // by locator
 }
 
@@ -55,8 +56,8 @@ type action func(context.Context) (status, error)
 
 // A status ends each answer.
 type status struct {
-	cursor, rows int
-	exhausted    bool // the query has no further rows
+	rows      int
+	exhausted bool // the query has no further rows
 }
 
 var (
@@ -66,6 +67,7 @@ var (
 
 // call answers one call. A break ends ctx. An error ends the connection.
 func (c *conn) call(ctx context.Context) error {
+	c.current = 0
 	act := c.readCall()
 	if err := c.in.end(); err != nil {
 		return errors.Join(err, c.finish(status{}, err))
@@ -146,7 +148,7 @@ func (c *conn) finish(s status, err error) error {
 	default:
 		return err
 	}
-	s.write(&c.out, failure)
+	s.write(&c.out, c.current, failure)
 	return c.flush()
 }
 
@@ -157,10 +159,10 @@ func (c *conn) flush() error {
 }
 
 // write writes the status. failure may be nil.
-func (s status) write(w *writer, failure *Error) {
+func (s status) write(w *writer, cursor int, failure *Error) {
 	w.bytes(statusMessage)
 	w.zeros(4) // older forms of the rows and the error
-	w.int(s.cursor)
+	w.int(cursor)
 	w.zeros(18) // the error's position, flags, the last row's id
 	if failure != nil && failure.InArray {
 		writeRowError(w, failure)

@@ -2,7 +2,6 @@ package tns
 
 // A cursor is a statement that the client may fetch from, or run again.
 type cursor struct {
-	id      int
 	text    string
 	binds   []descriptor
 	returns bool // the first bind takes a result
@@ -19,7 +18,7 @@ func (c *conn) openCursor() (id int) {
 	for c.cursors[id] != nil {
 		id++
 	}
-	c.cursors[id] = &cursor{id: id}
+	c.cursors[id] = new(cursor)
 	return id
 }
 
@@ -29,6 +28,12 @@ func (c *conn) findCursor(id int) *cursor {
 		return new(cursor)
 	}
 	return c.cursors[id]
+}
+
+// useCursor finds the cursor that the call is about.
+func (c *conn) useCursor(id int) *cursor {
+	c.current = id
+	return c.findCursor(id)
 }
 
 func (c *conn) closeCursor(id int) {

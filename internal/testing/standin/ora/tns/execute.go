@@ -32,7 +32,7 @@ func (c *conn) readExecute() action {
 	if id == 0 {
 		id = c.openCursor()
 	}
-	cur := c.findCursor(id)
+	cur := c.useCursor(id)
 	if options&parseOption != 0 {
 		cur.text, cur.columns = string(c.in.string()), nil
 	}
@@ -56,7 +56,7 @@ func (c *conn) readExecute() action {
 
 // readRepeat reads a call that runs a prepared statement again, with binds like the last ones.
 func (c *conn) readRepeat() action {
-	cur := c.findCursor(c.in.int())
+	cur := c.useCursor(c.in.int())
 	count := c.in.int() // of a query's rows to send, or of another statement's executions
 	c.in.int()          // options
 	commit := c.in.int()&1 != 0
@@ -76,25 +76,23 @@ func (c *conn) readRepeat() action {
 // executing returns the action that runs s, unless its arguments were refused.
 func (c *conn) executing(cur *cursor, s Statement, prefetch int, refused error) action {
 	return func(ctx context.Context) (status, error) {
-		done := status{cursor: cur.id}
 		if refused != nil {
-			return done, refused
+			return status{}, refused
 		}
 		if len(c.cursors) > mostCursors {
-			return done, &Error{Code: 1000, Text: "maximum open cursors exceeded"}
+			return status{}, &Error{Code: 1000, Text: "maximum open cursors exceeded"}
 		}
 		result, err := c.session.Execute(ctx, s)
 		switch {
 		case err != nil:
-			return done, err
+			return status{}, err
 		case result.Returns:
 			cur.returns = true
-			return done, c.writeResult(cur.binds, result.Rows[0][0])
+			return status{}, c.writeResult(cur.binds, result.Rows[0][0])
 		case result.Columns != nil:
 			return c.startQuery(cur, result, prefetch)
 		}
-		done.rows = result.Changed
-		return done, nil
+		return status{rows: result.Changed}, nil
 	}
 }
 

@@ -15,7 +15,7 @@ func (c *conn) startQuery(cur *cursor, result Result, prefetch int) (status, err
 	cur.columns = result.Columns
 	c.writeColumns(cur.columns)
 	if slices.ContainsFunc(cur.columns, func(column Column) bool { return column.Type == Blob }) {
-		return status{cursor: cur.id}, nil
+		return status{}, nil
 	}
 	return c.fetch(cur, prefetch)
 }
@@ -55,7 +55,7 @@ func (c *conn) define(cur *cursor, types []descriptor) {
 }
 
 func (c *conn) readFetch() action {
-	cur := c.findCursor(c.in.int())
+	cur := c.useCursor(c.in.int())
 	return c.fetching(cur, c.in.int())
 }
 
@@ -74,11 +74,11 @@ func (c *conn) fetch(cur *cursor, most int) (status, error) {
 		c.out.bytes(rowMessage)
 		for i, data := range row {
 			if err := c.writeValue(cur, cur.columns[i].Type, data); err != nil {
-				return status{cursor: cur.id}, err
+				return status{}, err
 			}
 		}
 	}
-	return status{cursor: cur.id, rows: len(rows), exhausted: len(rows) < most}, nil
+	return status{rows: len(rows), exhausted: len(rows) < most}, nil
 }
 
 func (c *conn) writeRowsHeader(message byte, columns int) {
