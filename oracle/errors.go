@@ -19,7 +19,7 @@ import (
 // Classify returns the [dialect.Class] of err. The numbers are from Oracle's error
 // reference.
 func (engine) Classify(err error) dialect.Class {
-	if err == nil || errors.Is(err, errOtherKey) || errors.Is(err, dialect.ErrConstraint) {
+	if err == nil || errors.Is(err, errOtherKey) || errors.Is(err, errNoUser) || errors.Is(err, dialect.ErrConstraint) {
 		return dialect.Other
 	}
 	if errors.Is(err, errSurfaceWaits) || errors.Is(err, errUnseen) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -54,12 +55,16 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 	return applied, cmp.Or(st.explain(s.raiseCounters(ctx, db, st)), work.Blocked)
 }
 
+var errNoUser = errors.New("no user has this name: create that user with a quota, or choose another schema")
+
 // explain adds the remedy to an error of Migrate.
 func (st standing) explain(err error) error {
 	switch {
 	case isDenied(err):
 		return fmt.Errorf("user %q may not change schema %q: migrate as its owner, with CREATE TABLE, CREATE SEQUENCE and a quota, "+
 			"or have an administrator run the output of `outbox schema`: %w", st.user, st.owner, err)
+	case hasCode(err, 1918):
+		return fmt.Errorf("schema %q: %w: %w", st.owner, errNoUser, err)
 	case engine{}.Classify(err) == dialect.ReadOnly:
 		return fmt.Errorf("the database (role %s) is read-only for user %q: migrate on the primary, opened for writing: %w", st.role, st.user, err)
 	}

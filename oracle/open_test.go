@@ -91,24 +91,29 @@ func TestOpenSettings(t *testing.T) {
 }
 
 // TestReadTimeoutCloses checks that a read timeout closes the connection and is an unknown
-// outcome. go-ora must see the connection as broken, so that it leaves the pool.
+// outcome, also in a TLS handshake. go-ora must see the connection as broken, so that it leaves the pool.
 func TestReadTimeoutCloses(t *testing.T) {
-	ended := make(chan error, 1)
-	addr := storetest.Listen(t, func(c net.Conn) {
-		_ = c.SetReadDeadline(time.Now().Add(await.Patience))
-		_, err := io.Copy(io.Discard, c)
-		ended <- err
-	})
-	db, err := oracle.Open("oracle://me:secret@" + addr + "/service?TIMEOUT=1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = db.Close() }()
-	err = db.PingContext(t.Context())
-	if !errors.Is(err, io.EOF) || !errors.Is(err, os.ErrDeadlineExceeded) || oracle.New().Classify(err) != dialect.OutcomeUnknown {
-		t.Errorf("Ping returned %v, want an error of class OutcomeUnknown that wraps both the EOF and the timeout", err)
-	}
-	if err := <-ended; err != nil {
-		t.Errorf("the pool did not close the connection: %v", err)
+	for name, options := range map[string]string{"Plain": "TIMEOUT=1", "TLS": "ssl=true&CONNECT+TIMEOUT=1"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ended := make(chan error, 1)
+			addr := storetest.Listen(t, func(c net.Conn) {
+				_ = c.SetReadDeadline(time.Now().Add(await.Patience))
+				_, err := io.Copy(io.Discard, c)
+				ended <- err
+			})
+			db, err := oracle.Open("oracle://me:secret@" + addr + "/service?" + options)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = db.Close() }()
+			err = db.PingContext(t.Context())
+			if !errors.Is(err, io.EOF) || !errors.Is(err, os.ErrDeadlineExceeded) || oracle.New().Classify(err) != dialect.OutcomeUnknown {
+				t.Errorf("Ping returned %v, want an error of class OutcomeUnknown that wraps both the EOF and the timeout", err)
+			}
+			if err := <-ended; err != nil {
+				t.Errorf("the pool did not close the connection: %v", err)
+			}
+		})
 	}
 }

@@ -119,6 +119,15 @@ func TestMigrateNamesTheUser(t *testing.T) {
 	})
 }
 
+func TestMigrateNeedsTheSchemasUser(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmade(t, server.DSN)
+		_, err := f.Store.Migrate(t.Context(), f.DB)
+		f.Says(err, strings.ToUpper(f.Tables.Schema), "create that user")
+		f.HasClass(err, dialect.Other) // Missing would advise another migration
+	})
+}
+
 func TestForeignKey(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) {
 		f.Exec(`CREATE TABLE {schema}.{name:event} (id RAW(16) CONSTRAINT "MINE" REFERENCES {ready} (id))`)

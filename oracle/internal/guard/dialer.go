@@ -37,6 +37,10 @@ func (d Dialer) DialContext(ctx context.Context, network, address string) (net.C
 	if err != nil {
 		return nil, err
 	}
+	if d.Timeout > 0 {
+		// go-ora sets a deadline before each of its own reads, but none for those of a TLS handshake.
+		_ = c.SetReadDeadline(time.Now().Add(d.Timeout)) //nolint:forbidigo // a socket uses the local clock
+	}
 	if !d.Bare {
 		c = &connection{Conn: c}
 	}
