@@ -29,9 +29,9 @@ func refusing(code int) *emulation {
 }
 
 // TestProtocolErrors checks that an error of the protocol ends the transaction and the connection, even if the caller
-// tries to commit. An ordinary error ends neither.
+// tries to commit. Other errors end neither, not even one with an unknown outcome, such as a database link's timeout.
 func TestProtocolErrors(t *testing.T) {
-	for code, broken := range map[int]bool{3120: true, 3137: true, 3146: true, 1: false} {
+	for code, broken := range map[int]bool{3120: true, 3137: true, 3146: true, 1: false, 1013: false, 12170: false} {
 		t.Run(fmt.Sprint(code), func(t *testing.T) {
 			var failure error
 			got := refusing(code).run(t.Context(), t, guarded, func(ctx context.Context, db *sql.DB) error {
@@ -41,8 +41,11 @@ func TestProtocolErrors(t *testing.T) {
 					return err
 				})
 			})
-			if unknown := oracle.New().Classify(failure) == dialect.OutcomeUnknown; unknown != broken {
-				t.Errorf("the statement returned %v, want an unknown outcome: %t", failure, broken)
+			for _, err := range []error{failure, got.err} {
+				server, _ := errors.AsType[*network.OracleError](err)
+				if broken && (server == nil || server.ErrCode != code || oracle.New().Classify(err) != dialect.OutcomeUnknown) {
+					t.Errorf("got %v, want the server's error and an unknown outcome from the statement and the commit", err)
+				}
 			}
 			if (got.err != nil) != broken || got.committed == broken || (got.sessions == 2) != broken || got.next != nil {
 				t.Errorf("got %+v, want an error, no commit and a new session: %t", got, broken)
@@ -55,14 +58,30 @@ func TestProtocolErrors(t *testing.T) {
 type garbler struct {
 	net.Conn
 	answers *int
+	kind    byte // replaces that of the answer's first message
 }
 
 func (g garbler) Read(b []byte) (int, error) {
 	n, err := g.Conn.Read(b) // every answer is small
 	if *g.answers--; *g.answers == 0 {
-		b[10] = 99 // the kind of its first message
+		b[10] = g.kind
 	}
 	return n, err
+}
+
+const (
+	unknownMessage     = 99
+	negotiationMessage = 28
+)
+
+// TestFailedNegotiation checks that a connection is given up after go-ora has lost its settings. Its next statement would panic.
+func TestFailedNegotiation(t *testing.T) {
+	answers := 1
+	e := &emulation{tamper: func(c net.Conn, _ *network.Session) net.Conn { return garbler{c, &answers, negotiationMessage} }}
+	got := e.run(t.Context(), t, guarded, statementsOnly)
+	if oracle.New().Classify(got.err) != dialect.OutcomeUnknown || got.sessions != 2 || got.next != nil {
+		t.Errorf("got %+v, want an unknown outcome and a new session", got)
+	}
 }
 
 // TestGarbledAnswer damages the answer to each call in turn: to a statement, a fetch, the closing of a cursor and so on.
@@ -99,7 +118,7 @@ func TestGarbledAnswer(t *testing.T) {
 	} {
 		for call, reached := 1, true; reached; call++ {
 			left := call
-			e := &emulation{tamper: func(c net.Conn, _ *network.Session) net.Conn { return garbler{c, &left} }}
+			e := &emulation{tamper: func(c net.Conn, _ *network.Session) net.Conn { return garbler{c, &left, unknownMessage} }}
 			got := e.run(t.Context(), t, guarded, func(ctx context.Context, db *sql.DB) error {
 				err := run(ctx, db)
 				reached, left = left <= 0, -1

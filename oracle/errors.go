@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/login"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 
 // Classify returns the [dialect.Class] of err. The numbers are from Oracle's error
@@ -42,19 +43,19 @@ func (engine) Classify(err error) dialect.Class {
 		return dialect.Transient
 	// The driver may return ErrBadConn even after it sent a commit or a query.
 	case errors.Is(err, driver.ErrBadConn), errors.Is(err, network.ErrConnReset),
-		sqlstore.Interrupted(err), garbled.MatchString(err.Error()):
+		errors.Is(err, guard.ErrBroken), sqlstore.Interrupted(err):
 		return dialect.OutcomeUnknown
 	}
 	return dialect.Other
 }
 
-// garbled matches the driver's errors about an answer that it cannot decode. They have no type.
-var garbled = regexp.MustCompile(`TTC error: received code|invalid size for GetInt64|abnormal packet type|unsupported packet type`)
-
 // classifyServer classifies an error from the server or its listener.
 func classifyServer(code int) dialect.Class {
 	if slices.Contains(overLimit, code) {
 		return dialect.Transient
+	}
+	if slices.Contains(guard.ProtocolErrors, code) {
+		return dialect.OutcomeUnknown
 	}
 	switch code {
 	case 1: // unique constraint violated
@@ -121,13 +122,9 @@ func classifyServer(code int) dialect.Class {
 		1089,             // immediate shutdown in progress - no operations are permitted
 		1092,             // instance terminated, disconnection forced
 		2050, 2051, 2054, // distributed transaction: rolled back or in doubt
-		3106, 3120, 3124, // two-task communication: protocol error, integer overflow, internal error
-		3111,             // break received on communication channel
 		3113, 3114, 3135, // end-of-file on communication channel, not connected, lost contact
-		3137, 3146, 3147, // malformed TTC packet, invalid length of a field, missing field
 		12152, 12170, 12537, // unable to send break, connect timeout, connection closed
 		12547, 12570, 12571, // lost contact, packet reader and writer failure
-		12592,               // bad packet
 		25402, 25405, 25408: // failover: transaction status unknown
 		return dialect.OutcomeUnknown
 	}

@@ -9,7 +9,8 @@
 // Open pools with [Open]. In any other pool, go-ora may commit a transaction whose context has
 // ended. There, use Outbox.InTx and Inbox.Handle, or begin under [context.WithoutCancel] and,
 // after any error, execute ROLLBACK up to three times. Set no TIMEOUT there: go-ora would mix up
-// late answers, as it can with USE_OOB.
+// late answers, as it can with USE_OOB. A silent connection then blocks its caller until TCP gives up.
+// Such a pool also keeps a connection after an error of the protocol, and may then report a lost commit as a success.
 //
 // The engine does not depend on DSN options or NLS settings. The server computes times
 // in UTC and returns them as numbers, whatever TIME_ZONE and the NLS formats are. Text is

@@ -1,13 +1,14 @@
 package guard
 
 import (
+	"cmp"
 	"context"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"net"
 	"time"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
 )
 
@@ -26,11 +27,11 @@ type Conn interface {
 // A guardedConn never logs off inside a transaction, and never returns to its pool while a break may be pending.
 type guardedConn struct {
 	Conn
-	guard       guard
 	socket      net.Conn
-	inTx        bool // the server may have a transaction open
-	interrupted bool // a break may be pending
-	broken      bool // the socket is closed
+	inTx        bool  // the server may have a transaction open
+	interrupted bool  // a break may be pending
+	broken      error // why the socket was closed
+	retire      func(error) bool
 	retired     bool
 }
 
@@ -40,17 +41,18 @@ func (c *guardedConn) after(ctx context.Context, err error) error {
 	return c.note(err)
 }
 
-// note returns a call's error, and gives up the connection if the error calls for that. After a break, the
-// transaction may go on.
+// note returns a call's error, and gives up the connection if the error calls for that. Once the socket is closed,
+// every call fails with the first cause.
 func (c *guardedConn) note(err error) error {
-	switch class := c.guard.classify(err); {
-	case class == dialect.ReadOnly:
-		c.retired = c.retired || c.guard.retire()
-	case class == dialect.OutcomeUnknown && !c.interrupted:
-		c.broken = true
+	if err == nil {
+		return nil
+	}
+	if c.broken == nil && breaksProtocol(err) {
+		c.broken = fmt.Errorf("%w: %w", ErrBroken, err)
 		_ = c.socket.Close()
 	}
-	return err
+	c.retired = c.retired || c.retire(err)
+	return cmp.Or(c.broken, err)
 }
 
 // watch marks the connection as interrupted if ctx has ended.
@@ -74,7 +76,7 @@ func (c *guardedConn) Raw() driver.Conn { return c.Conn }
 func (c *guardedConn) IsValid() bool { return c.isClean() && !c.retired }
 
 // isClean reports whether the session works, and has neither a transaction nor a pending break.
-func (c *guardedConn) isClean() bool { return !c.broken && !c.interrupted && !c.inTx }
+func (c *guardedConn) isClean() bool { return c.broken == nil && !c.interrupted && !c.inTx }
 
 // ResetSession implements [driver.SessionResetter].
 func (c *guardedConn) ResetSession(ctx context.Context) error {

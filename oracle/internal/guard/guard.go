@@ -24,10 +24,11 @@ import (
 const PoolSize = 20
 
 // Pool returns a pool of guarded connections. The connector must use a [Dialer]. The pool replaces a connection
-// after an error that d classifies as [dialect.ReadOnly] or [dialect.OutcomeUnknown].
+// after an error that d classifies as [dialect.ReadOnly].
 func Pool(c driver.Connector, d dialect.Dialect) *sql.DB {
 	var db *sql.DB
-	db = sql.OpenDB(guard{c, d.Classify, func() bool { return pool.Retire(db) }})
+	retire := func(err error) bool { return d.Classify(err) == dialect.ReadOnly && pool.Retire(db) }
+	db = sql.OpenDB(guard{c, retire})
 	db.SetMaxOpenConns(PoolSize)
 	db.SetMaxIdleConns(PoolSize)
 	db.SetConnMaxIdleTime(5 * time.Minute)
@@ -37,8 +38,7 @@ func Pool(c driver.Connector, d dialect.Dialect) *sql.DB {
 // A guard is a connector that guards its connections.
 type guard struct {
 	driver.Connector
-	classify func(error) dialect.Class
-	retire   func() bool // reports whether the pool may replace a read-only connection now
+	retire func(error) bool // reports whether to replace the connection that has returned the error
 }
 
 // Connect implements [driver.Connector].
@@ -56,7 +56,7 @@ func (g guard) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &guardedConn{socket: l.socket, guard: g}
+	c := &guardedConn{socket: l.socket, retire: g.retire}
 	var ok bool
 	c.Conn, ok = inner.(Conn)
 	if !ok || c.socket == nil {

@@ -58,7 +58,7 @@ type guardedRows struct {
 // Next implements [driver.Rows].
 func (r guardedRows) Next(dest []driver.Value) error {
 	err := r.DataSet.Next(dest)
-	if err == nil || err == io.EOF { //nolint:errorlint // a wrapped EOF is the socket's
+	if errors.Is(err, io.EOF) {
 		return err
 	}
 	return r.conn.note(err)
@@ -80,6 +80,7 @@ func (t guardedTx) Rollback() error { return t.end(t.tx.Rollback()) }
 
 // end makes the pool close a connection whose transaction may still be open.
 func (t guardedTx) end(err error) error {
+	err = t.conn.note(err)
 	t.conn.inTx = err != nil
 	if err == nil || errors.Is(err, driver.ErrBadConn) {
 		return err
