@@ -54,7 +54,7 @@ func TestProtocolErrors(t *testing.T) {
 	}
 }
 
-// A garbler is the client's socket. It damages one answer, counted from 1.
+// A garbler is the client's socket. It damages one answer, counted from 1, and leaves an intact copy behind it.
 type garbler struct {
 	net.Conn
 	answers *int
@@ -64,6 +64,7 @@ type garbler struct {
 func (g garbler) Read(b []byte) (int, error) {
 	n, err := g.Conn.Read(b) // every answer is small
 	if *g.answers--; *g.answers == 0 {
+		n += copy(b[n:], b[:n])
 		b[10] = g.kind
 	}
 	return n, err

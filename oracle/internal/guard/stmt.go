@@ -5,7 +5,6 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"io"
 
 	goora "github.com/sijms/go-ora/v2"
 )
@@ -56,13 +55,7 @@ type guardedRows struct {
 }
 
 // Next implements [driver.Rows].
-func (r guardedRows) Next(dest []driver.Value) error {
-	err := r.DataSet.Next(dest)
-	if errors.Is(err, io.EOF) {
-		return err
-	}
-	return r.conn.note(err)
-}
+func (r guardedRows) Next(dest []driver.Value) error { return r.conn.note(r.DataSet.Next(dest)) }
 
 // Close implements [driver.Rows].
 func (r guardedRows) Close() error { return r.conn.note(r.DataSet.Close()) }
