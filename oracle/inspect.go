@@ -64,7 +64,7 @@ func inspectPool(ctx context.Context, db dialect.DB, found *diagnose.Report) err
 	defer release()
 	if conn != nil && !guard.Guards(conn) {
 		found.Warnf("the pool was not opened by oracle.Open, so go-ora may commit a transaction whose context has ended: " +
-			"use oracle.Open, or run every transaction through Outbox.InTx")
+			"use oracle.Open, or at least run every transaction through Outbox.InTx")
 	}
 	return nil
 }
