@@ -49,7 +49,7 @@ func (c *session) Execute(ctx context.Context, call tns.Statement) (tns.Result, 
 	var results []*pgconn.Result
 	own, err := c.admit(call, s)
 	if err == nil && !own {
-		results, err = c.run(ctx, s, list, c.begun() || !call.Commit && c.begins(s))
+		results, err = c.run(ctx, s, list, c.needsTx(call, s))
 	}
 	if err == nil && call.Commit {
 		err = c.Commit(ctx)
@@ -61,8 +61,11 @@ func (c *session) Execute(ctx context.Context, call tns.Statement) (tns.Result, 
 	return resultOf(s, results)
 }
 
-// begins reports whether s would begin a transaction.
-func (c *session) begins(s statement) bool { return !s.reads || c.serializable }
+// needsTx reports whether a statement joins a transaction, or begins one that outlasts the call.
+func (c *session) needsTx(call tns.Statement, s statement) bool {
+	begins := !s.reads || c.serializable
+	return c.begun() || begins && !call.Commit
+}
 
 // run returns a result for each row of an array, and none for DDL.
 func (c *session) run(ctx context.Context, s statement, list []params, inTx bool) ([]*pgconn.Result, error) {
