@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
 
 	goora "github.com/sijms/go-ora/v2"
 )
@@ -55,7 +56,13 @@ type guardedRows struct {
 }
 
 // Next implements [driver.Rows].
-func (r guardedRows) Next(dest []driver.Value) error { return r.conn.note(r.DataSet.Next(dest)) }
+func (r guardedRows) Next(dest []driver.Value) error {
+	err := r.DataSet.Next(dest)
+	if errors.Is(err, io.EOF) { // the end of the rows; go-ora reports that of the socket as driver.ErrBadConn
+		return err
+	}
+	return r.conn.note(err)
+}
 
 // Close implements [driver.Rows].
 func (r guardedRows) Close() error { return r.conn.note(r.DataSet.Close()) }
