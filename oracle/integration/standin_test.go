@@ -5,6 +5,7 @@ import (
 	"os"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -51,19 +52,10 @@ func needsOracle(t *testing.T, dsn, reason string) {
 // It omits the query with which go-ora begins each session.
 func watch(t *testing.T) (executed func() []string) {
 	t.Helper()
-	var mu sync.Mutex
-	var list []string
-	t.Cleanup(standIn(t).Watch(func(text string) {
-		mu.Lock()
-		defer mu.Unlock()
-		if text != "SELECT SYSTIMESTAMP FROM DUAL" {
-			list = append(list, text)
-		}
-	}))
+	all, stop := standIn(t).Record()
+	t.Cleanup(stop)
 	return func() []string {
-		mu.Lock()
-		defer mu.Unlock()
-		return list
+		return slices.DeleteFunc(all(), func(text string) bool { return text == "SELECT SYSTIMESTAMP FROM DUAL" })
 	}
 }
 

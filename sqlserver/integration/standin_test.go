@@ -73,18 +73,9 @@ func (d database) needsServer(t *testing.T, feature string) {
 
 // watch returns a function that lists the batches that the stand-in has executed since watch was called.
 func (f *fixture) watch() (executed func() []string) {
-	var mu sync.Mutex
-	var list []string
-	f.Cleanup(f.standIn.Watch(func(text string) {
-		mu.Lock()
-		defer mu.Unlock()
-		list = append(list, text)
-	}))
-	return func() []string {
-		mu.Lock()
-		defer mu.Unlock()
-		return list
-	}
+	executed, stop := f.standIn.Record()
+	f.Cleanup(stop)
+	return executed
 }
 
 // TestEveryStatementRuns fails if a statement of the dialect is never executed. The

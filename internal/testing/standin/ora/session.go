@@ -23,6 +23,7 @@ func (c *session) Commit(ctx context.Context) error   { return c.end(ctx, "COMMI
 func (c *session) Rollback(ctx context.Context) error { return c.end(ctx, "ROLLBACK") }
 func (c *session) Close(ctx context.Context)          { _ = c.pg.Close(ctx) }
 
+// end ends the transaction. Once it has begun, a break does not stop it.
 func (c *session) end(ctx context.Context, how string) error {
 	c.frozen = nil
 	if !c.begun() && !c.pg.IsClosed() {

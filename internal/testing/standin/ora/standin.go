@@ -23,13 +23,10 @@ import (
 	_ "embed"
 	"errors"
 	"net/url"
-	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
 
+	"github.com/outbox-suite/outbox/internal/testing/standin"
 	"github.com/outbox-suite/outbox/internal/testing/standin/ora/tns"
 )
 
@@ -44,29 +41,28 @@ const Service = "standin"
 
 // Server is a stand-in with a PostgreSQL database of its own.
 type Server struct {
-	admin, own *pgconn.Config
-	wire       *tns.Server
-	users      users
-	watcher    atomic.Pointer[func(string)]
+	standin.Watcher
+	own   *standin.Database
+	wire  *tns.Server
+	users users
 }
 
 // Start creates a database, given the DSN of a PostgreSQL superuser, and serves it until Close.
 func Start(ctx context.Context, dsn string) (*Server, error) {
-	admin, err := pgconn.ParseConfig(dsn)
+	own, err := standin.Create(ctx, dsn, dictionary+packages)
 	if err != nil {
-		return nil, errors.New("stand-in: the PostgreSQL DSN cannot be parsed")
-	}
-	s := &Server{admin: admin, own: admin.Copy()}
-	s.own.Database = "standin_" + strings.ToLower(rand.Text())
-	s.Admit(administrator, rand.Text())
-	if s.wire, err = tns.Listen(ctx, database{s}); err != nil {
 		return nil, err
 	}
-	if err = script(ctx, admin, "CREATE DATABASE "+s.own.Database); err == nil {
-		err = script(ctx, s.own, dictionary+packages)
+	own.Config.RuntimeParams = map[string]string{
+		"search_path":        `"$user", public, pg_catalog`, // the dictionary's operators take precedence
+		"synchronous_commit": "off",
+		"enable_seqscan":     "off", // replaces Oracle's index hints
+		"jit":                "off",
 	}
-	if err != nil {
-		return nil, errors.Join(err, s.Close(context.WithoutCancel(ctx)))
+	s := &Server{own: own}
+	s.Admit(administrator, rand.Text())
+	if s.wire, err = tns.Listen(ctx, database{s}); err != nil {
+		return nil, errors.Join(err, own.Drop(context.WithoutCancel(ctx)))
 	}
 	return s, nil
 }
@@ -82,34 +78,18 @@ func (s *Server) Admit(user, password string) {
 	s.users.add(user, account{password: password, superuser: true})
 }
 
-// Watch calls f with the text of every statement that succeeds, until stop is called.
-func (s *Server) Watch(f func(text string)) (stop func()) {
-	s.watcher.Store(&f)
-	return func() { s.watcher.Store(nil) }
-}
-
 // RoundTrips returns the number of calls that all sessions have made since their logins.
 func (s *Server) RoundTrips() int { return s.wire.RoundTrips() }
 
 // Close ends all sessions and drops the database.
 func (s *Server) Close(ctx context.Context) error {
-	return errors.Join(s.wire.Close(), script(ctx, s.admin, "DROP DATABASE IF EXISTS "+s.own.Database+" (FORCE)"))
+	return errors.Join(s.wire.Close(), s.own.Drop(ctx))
 }
 
 // executed notes a statement that has succeeded.
 func (s *Server) executed(text string) {
 	s.users.note(text)
-	if f := s.watcher.Load(); f != nil {
-		(*f)(text)
-	}
-}
-
-func script(ctx context.Context, config *pgconn.Config, text string) error {
-	pg, err := pgconn.ConnectConfig(ctx, config)
-	if err != nil {
-		return err
-	}
-	return errors.Join(pg.Exec(ctx, text).Close(), pg.Close(ctx))
+	s.Executed(text)
 }
 
 // database implements [tns.Database].
@@ -118,18 +98,9 @@ type database struct{ *Server }
 func (d database) Password(user string) string { return d.users.find(user).password }
 
 func (d database) Open(ctx context.Context, user string) (tns.Session, error) {
-	config := d.own.Copy()
+	config := d.own.Config.Copy()
 	if a := d.users.find(user); !a.superuser {
 		config.User, config.Password = user, a.password
-	}
-	config.RuntimeParams = map[string]string{
-		"search_path":        `"$user", public, pg_catalog`, // the dictionary's operators take precedence
-		"synchronous_commit": "off",
-		"enable_seqscan":     "off", // replaces Oracle's index hints
-		"jit":                "off",
-	}
-	config.BuildContextWatcherHandler = func(pg *pgconn.PgConn) ctxwatch.Handler {
-		return &pgconn.CancelRequestContextWatcherHandler{Conn: pg, DeadlineDelay: 5 * time.Second}
 	}
 	pg, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {

@@ -121,7 +121,7 @@ func (s *session) handle(ctx context.Context, r *request) error {
 }
 
 func (s *session) login(ctx context.Context, r *request) (err error) {
-	config := s.server.own.Copy()
+	config := s.server.own.Config.Copy()
 	config.OnNotice = s.hear
 	user, secret, readOnly := r.login()
 	switch want, known := s.server.secrets.Load(user); {
@@ -219,9 +219,7 @@ func (s *session) run(ctx context.Context, text string, args map[string]value) e
 			return err
 		}
 	}
-	if watch := s.server.watcher.Load(); watch != nil {
-		(*watch)(text)
-	}
+	s.server.Executed(text)
 	return nil
 }
 

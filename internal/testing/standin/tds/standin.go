@@ -14,19 +14,17 @@ package tds
 
 import (
 	"context"
-	"crypto/rand"
 	_ "embed" // for the catalog
 	"errors"
 	"net"
 	"net/url"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
+
+	"github.com/outbox-suite/outbox/internal/testing/standin"
 )
 
 //go:embed catalog.sql
@@ -46,16 +44,16 @@ type Options struct {
 
 // Server is a stand-in with a PostgreSQL database of its own.
 type Server struct {
-	admin, own *pgconn.Config
-	listener   net.Listener
-	stop       context.CancelFunc
-	sessions   sync.WaitGroup
-	watcher    atomic.Pointer[func(string)]
-	planner    atomic.Pointer[Planner]
-	secrets    sync.Map // by user
-	secondary  atomic.Bool
-	options    Options
-	writes     writes
+	standin.Watcher
+	own       *standin.Database
+	listener  net.Listener
+	stop      context.CancelFunc
+	sessions  sync.WaitGroup
+	planner   atomic.Pointer[Planner]
+	secrets   sync.Map // by user
+	secondary atomic.Bool
+	options   Options
+	writes    writes
 }
 
 // Start is [StartWith] with both settings ON.
@@ -65,28 +63,18 @@ func Start(ctx context.Context, dsn string) (*Server, error) {
 
 // StartWith creates a database on the PostgreSQL server of dsn and serves it until Close.
 func StartWith(ctx context.Context, dsn string, options Options) (*Server, error) {
-	admin, err := pgconn.ParseConfig(dsn)
+	own, err := standin.Create(ctx, dsn, catalog+procedures+locks)
 	if err != nil {
-		return nil, errors.New("stand-in: the PostgreSQL DSN cannot be parsed")
-	}
-	s := &Server{admin: admin, own: admin.Copy(), options: options}
-	s.writes.by = make(map[*session][]version)
-	s.own.Database = "tsql_" + strings.ToLower(rand.Text())
-	s.own.RuntimeParams = map[string]string{"enable_seqscan": "off", "jit": "off", "plan_cache_mode": "force_generic_plan"}
-	s.own.RuntimeParams["standin.read_committed_snapshot"] = strconv.FormatBool(options.ReadCommittedSnapshot)
-	s.own.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
-		return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: 5 * time.Second}
-	}
-	if s.listener, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"); err != nil {
 		return nil, err
 	}
+	own.Config.RuntimeParams = map[string]string{"enable_seqscan": "off", "jit": "off", "plan_cache_mode": "force_generic_plan"}
+	own.Config.RuntimeParams["standin.read_committed_snapshot"] = strconv.FormatBool(options.ReadCommittedSnapshot)
+	s := &Server{own: own, options: options}
+	s.writes.by = make(map[*session][]version)
+	if s.listener, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"); err != nil {
+		return nil, errors.Join(err, own.Drop(context.WithoutCancel(ctx)))
+	}
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
-	if err = execOnce(ctx, admin, "CREATE DATABASE "+s.own.Database+" TEMPLATE template0"); err == nil {
-		err = s.Exec(ctx, catalog+procedures+locks)
-	}
-	if err != nil {
-		return nil, errors.Join(err, s.Close(context.WithoutCancel(ctx)))
-	}
 	s.sessions.Go(func() {
 		for {
 			conn, err := s.listener.Accept()
@@ -103,9 +91,10 @@ func StartWith(ctx context.Context, dsn string, options Options) (*Server, error
 // With ApplicationIntent=ReadOnly a session is read-only, as on a secondary replica.
 // With encrypt=true it shows a self-signed certificate whose serial number is negative.
 func (s *Server) DSN() string {
+	own := s.own.Config
 	u := url.URL{
-		Scheme: "sqlserver", User: url.UserPassword(s.own.User, s.own.Password), Host: s.listener.Addr().String(),
-		RawQuery: "encrypt=disable&database=" + s.own.Database,
+		Scheme: "sqlserver", User: url.UserPassword(own.User, own.Password), Host: s.listener.Addr().String(),
+		RawQuery: "encrypt=disable&database=" + own.Database,
 	}
 	return u.String()
 }
@@ -117,13 +106,7 @@ func (s *Server) Admit(user, secret string) { s.secrets.Store(user, secret) }
 func (s *Server) SetSecondary(on bool) { s.secondary.Store(on) }
 
 // Exec runs PostgreSQL's own SQL in the stand-in's database.
-func (s *Server) Exec(ctx context.Context, sql string) error { return execOnce(ctx, s.own, sql) }
-
-// Watch calls f with the text of every batch that succeeds, until stop is called.
-func (s *Server) Watch(f func(text string)) (stop func()) {
-	s.watcher.Store(&f)
-	return func() { s.watcher.Store(nil) }
-}
+func (s *Server) Exec(ctx context.Context, sql string) error { return s.own.Exec(ctx, sql) }
 
 // A Planner makes batches fail with error 8622, as if their hints allowed no plan.
 type Planner struct {
@@ -143,15 +126,7 @@ func (s *Server) Close(ctx context.Context) error {
 	err := s.listener.Close()
 	s.stop()
 	s.sessions.Wait()
-	return errors.Join(err, execOnce(ctx, s.admin, "DROP DATABASE IF EXISTS "+s.own.Database))
-}
-
-func execOnce(ctx context.Context, config *pgconn.Config, sql string) error {
-	conn, err := pgconn.ConnectConfig(ctx, config)
-	if err != nil {
-		return err
-	}
-	return errors.Join(conn.Exec(ctx, sql).Close(), conn.Close(ctx))
+	return errors.Join(err, s.own.Drop(ctx))
 }
 
 // serve answers one client. It keeps reading while a request runs, because an attention

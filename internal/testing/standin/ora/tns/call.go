@@ -128,9 +128,9 @@ func (c *conn) readPiggyback(function byte) {
 	}
 }
 
-// ending returns the action that ends a transaction. Once it has begun, a break does not stop it.
+// ending returns the action that ends a transaction.
 func ending(end func(context.Context) error) action {
-	return func(ctx context.Context) (status, error) { return status{}, end(context.WithoutCancel(ctx)) }
+	return func(ctx context.Context) (status, error) { return status{}, end(ctx) }
 }
 
 // finish sends the answer with its status. If err has no ORA number, it sends nothing and returns err.
