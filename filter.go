@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -52,6 +53,13 @@ type Filter struct {
 	// and also its last error if States is just [Expired].
 	Error      string
 	ExactError bool
+	// Headers selects the messages that have all these headers with exactly these values, such as one tenant's. Case
+	// matters. A value must not be empty, and a name must not contain "=". An erased message has no headers.
+	//
+	// Headers have no index, so the call reads those of every message that matches the other fields, in short
+	// transactions. The audit log records the names without the values. For an engine from another module, the
+	// error matches [errors.ErrUnsupported].
+	Headers map[string]string
 }
 
 // forWaiting resolves f for parked messages, and for ready ones if they are allowed. It fails if f is empty, or has
@@ -60,7 +68,7 @@ func (f Filter) forWaiting(allowReady bool) (selection.Filter, error) {
 	d, err := f.withoutStates()
 	d.States = f.States
 	if f.IsEmpty() {
-		return d, &InvalidError{Field: "filter", Reason: "is empty: select messages by id, key, topic, type or state, or say all"}
+		return d, &InvalidError{Field: "filter", Reason: "is empty: select messages by id, key, topic, type, header or state, or say all"}
 	}
 	if f.Since != 0 || f.Until != 0 {
 		return d, &InvalidError{Field: "since and until", Reason: "select only done messages: leave them out, or use older than or enqueued since"}
@@ -105,7 +113,7 @@ func (f Filter) forReplay() (selection.Filter, error) {
 // withoutStates converts all fields of f except States. It refuses a field that it does not know, because
 // ignoring one would select too many messages.
 //
-// A new field also belongs in String, and in Conditions, accepts and checksum of package selection. A test checks those.
+// A new field also belongs in flags, and in Conditions, accepts and checksum of package selection. A test checks those.
 // Then give it a flag in the command, and a field on the page.
 func (f Filter) withoutStates() (d selection.Filter, _ error) {
 	rest := f
@@ -125,6 +133,7 @@ func (f Filter) withoutStates() (d selection.Filter, _ error) {
 		DoneBefore: take(&rest.Until),
 		OlderThan:  take(&rest.OlderThan),
 	}
+	d.Headers = maps.Clone(take(&rest.Headers)) // a selection outlives the call
 	for _, id := range take(&rest.IDs) {
 		d.IDs = append(d.IDs, id)
 	}
@@ -142,6 +151,11 @@ func (f Filter) withoutStates() (d selection.Filter, _ error) {
 	if f.OlderThan < 0 {
 		return d, &InvalidError{Field: "older than", Reason: fmt.Sprintf("is %v: give an age above 0", f.OlderThan)}
 	}
+	for _, name := range slices.Sorted(maps.Keys(f.Headers)) {
+		if err := selection.CheckHeader(name, f.Headers[name]); err != nil {
+			return d, &InvalidError{Field: "header", Reason: err.Error()}
+		}
+	}
 	return d, nil
 }
 
@@ -156,6 +170,9 @@ func (f Filter) IsEmpty() bool {
 	// Some fields have other values than zero that mean "not set".
 	if len(f.IDs) == 0 && len(f.States) == 0 {
 		f.IDs, f.States = nil, nil
+	}
+	if len(f.Headers) == 0 {
+		f.Headers = nil
 	}
 	f.Since, f.Until = max(f.Since, 0), max(f.Until, 0)
 	f.EnqueuedSince, f.EnqueuedBefore = f.EnqueuedSince.UTC(), f.EnqueuedBefore.UTC()
@@ -173,6 +190,15 @@ func (f Filter) ForParked() Filter {
 
 // String formats the filter as command-line flags.
 func (f Filter) String() string {
+	return f.flags(func(name, value string) string { return shell.Quote(name) + "=" + shell.Quote(value) })
+}
+
+// forAudit is like String, without the headers' values. Those may name a person, and no erasure reaches the audit log.
+func (f Filter) forAudit() string {
+	return f.flags(func(name, _ string) string { return shell.Quote(name) + "=" + notRecorded })
+}
+
+func (f Filter) flags(header func(name, value string) string) string {
 	var b strings.Builder
 	add := func(flag, value string) {
 		if b.Len() > 0 {
@@ -196,6 +222,9 @@ func (f Filter) String() string {
 		if o.value != "" {
 			add(o.flag, shell.Quote(o.value))
 		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(f.Headers)) {
+		add("header", header(name, f.Headers[name]))
 	}
 	for _, s := range f.States {
 		add("state", shell.Quote(s))
@@ -233,7 +262,7 @@ func formatBound(t time.Time) string {
 // supports returns an error if the store would ignore a part of f.
 func (o *Outbox) supports(f selection.Filter) error {
 	if f.NeedsFull() && !o.source().Full() {
-		return fmt.Errorf("%s cannot select messages by the time of their enqueue: %w", o.engine().Dialect.Name(), errors.ErrUnsupported)
+		return fmt.Errorf("%s cannot select messages by a header or by the time of their enqueue: %w", o.engine().Dialect.Name(), errors.ErrUnsupported)
 	}
 	if !o.engine().Has.Controller && f.OlderThan != 0 {
 		return fmt.Errorf("%s cannot select messages by age: %w", o.engine().Dialect.Name(), errors.ErrUnsupported)

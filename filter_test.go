@@ -21,6 +21,7 @@ func TestFilterString(t *testing.T) {
 		`--key ''`:              {EmptyKey: true},
 		`--key 'a b' --topic t`: {Key: "a b", Topic: "t"},
 		`--key '$(x)'\''"' --type '` + "`y`" + `'`:              {Key: `$(x)'"`, Type: "`y`"},
+		`--header a=b --header 'x;y'='c= d'`:                    {Headers: map[string]string{"x;y": "c= d", "a": "b"}},
 		"--type '--all\n'":                                      {Type: "--all\n"},
 		"--state dead --state held --since 2h0m0s --until 1m0s": {States: []string{outbox.Dead, outbox.Held}, Since: 2 * time.Hour, Until: time.Minute},
 	} {
@@ -53,6 +54,7 @@ func TestNoFilterFieldIsIgnored(t *testing.T) {
 		States: []string{outbox.Expired}, Error: "other", ExactError: true,
 		Since: time.Second, Until: century, OlderThan: century, EnqueuedWithin: time.Second,
 		EnqueuedBefore: time.Now().Add(-century), EnqueuedSince: time.Now().Add(century),
+		Headers: map[string]string{"tenant": "other"},
 	})
 	ctx := t.Context()
 	o := withDead(t, 2)
@@ -115,8 +117,60 @@ func TestNoFilterFieldIsIgnored(t *testing.T) {
 
 func TestUnsetFieldsLeaveAFilterEmpty(t *testing.T) {
 	zero := time.Time{}.Local()
-	f := outbox.Filter{IDs: []uuid.UUID{}, States: []string{}, Since: -1, Until: -1, EnqueuedSince: zero, EnqueuedBefore: zero}
+	f := outbox.Filter{IDs: []uuid.UUID{}, States: []string{}, Since: -1, Until: -1, EnqueuedSince: zero, EnqueuedBefore: zero, Headers: map[string]string{}}
 	if !f.IsEmpty() {
 		t.Errorf("%#v is not empty", f)
+	}
+}
+
+// A filter whose headers cannot be applied must not select by its other fields alone.
+func TestUnusableHeadersAreRefused(t *testing.T) {
+	ctx := t.Context()
+	full := withDead(t, 2)
+	basic, err := outbox.New(full.DB(), plain{full.Dialect()}, outbox.Config{Lanes: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		o           *outbox.Outbox
+		name, value string
+		want        error
+	}{
+		{full, "tenant", "", outbox.ErrInvalid},
+		{full, "", "acme", outbox.ErrInvalid},
+		{full, "tenant=acme", "acme", outbox.ErrInvalid},
+		{full, "tenant", "acme\xff", outbox.ErrInvalid},
+		{basic, "tenant", "acme", errors.ErrUnsupported},
+	} {
+		f := outbox.Filter{All: true, Headers: map[string]string{c.name: c.value}}
+		errs := make(map[string]error)
+		_, errs["Parked"] = c.o.Parked(ctx, f, 0, 1)
+		_, errs["Requeue"] = c.o.Requeue(ctx, f, 0)
+		_, errs["Discard"] = c.o.Discard(ctx, f, 0)
+		_, errs["Replay"] = c.o.Replay(ctx, f, 0)
+		_, errs["SelectReplay"] = c.o.SelectReplay(ctx, f, outbox.ReplayOptions{})
+		_, errs["SelectUndo"] = c.o.SelectUndo(ctx, f, outbox.UndoOptions{})
+		_, _, errs["FindExpired"] = c.o.FindExpired(ctx, f, 0)
+		_, _, errs["FindPublished"] = c.o.FindPublished(ctx, f, outbox.FindOptions{})
+		for call, err := range errs {
+			if !errors.Is(err, c.want) {
+				t.Errorf("%s of %v: got %v, want %v", call, f, err, c.want)
+			}
+		}
+	}
+}
+
+// A search by header goes on past pages without a match. Headers that a relay cannot decode do not stop it.
+func TestHeaderIsFoundAmongMany(t *testing.T) {
+	o := withDead(t, 5000)
+	_, err := o.DB().ExecContext(t.Context(), `UPDATE outbox_parked SET created_at = 1, parked_at = 1, headers = CASE seq
+		WHEN 1 THEN '{"tenant":"acme"' WHEN 2 THEN '["tenant","acme"]' WHEN 3 THEN '{"tenant":{"tenant":"acme"}}'
+		WHEN 4 THEN '{"count":1,"tenant":"acme"}' WHEN 5000 THEN '{"tenant":"acme"}' ELSE '{"tenant":"zeta"}' END`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, err := o.Parked(t.Context(), outbox.Filter{Headers: map[string]string{"tenant": "acme"}}, 0, 10)
+	if err != nil || len(list) != 2 || list[0].Seq != 4 || list[1].Seq != 5000 {
+		t.Errorf("got %+v, %v; want the messages 4 and 5000", list, err)
 	}
 }

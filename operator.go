@@ -16,6 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/selection"
 )
 
 // Operator changes messages on behalf of a person or program, and records each action
@@ -67,7 +68,7 @@ func (p *Operator) Discard(ctx context.Context, f Filter, limit int) (int, error
 
 func (p *Operator) change(ctx context.Context, action string, f Filter, limit int, change func(context.Context, Filter, int) (int, error)) (int, error) {
 	f = f.ForParked()
-	return p.record(ctx, action, limited(f.String(), limit), func() (int, error) { return change(ctx, f, limit) })
+	return p.record(ctx, action, limited(f.forAudit(), limit), func() (int, error) { return change(ctx, f, limit) })
 }
 
 // Replay calls [Outbox.Replay] and records the action.
@@ -126,15 +127,15 @@ func (p *Operator) Erase(ctx context.Context, key string) (n Erasure, err error)
 	if _, err := p.o.search(ActionErase, key); err != nil {
 		return n, err
 	}
-	_, err = p.hiding(key).record(ctx, ActionErase, "--key "+hiddenKey, func() (int, error) {
+	_, err = p.hiding(key).record(ctx, ActionErase, "--key "+notRecorded, func() (int, error) {
 		n, err = p.o.Erase(ctx, key)
 		return n.Erased, err
 	})
 	return n, err
 }
 
-// hiddenKey stands for an erased key in the audit log.
-const hiddenKey = "(not recorded)"
+// notRecorded stands for an erased key or a header's value in the audit log.
+const notRecorded = "(not recorded)"
 
 // hiding returns an Operator whose reason has the key replaced with "(key)".
 func (p *Operator) hiding(key string) *Operator {
@@ -166,12 +167,13 @@ func inWord(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
 // It writes one entry before the action and one with its result, so a trace remains even if the process dies. One
 // transaction for action and entry would lock every lane. Updating the first entry would need a privilege that could
 // rewrite history.
-func (p *Operator) record(ctx context.Context, action, selection string, do func() (int, error)) (int, error) {
+func (p *Operator) record(ctx context.Context, action, flags string, do func() (int, error)) (int, error) {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", action, err)
 	}
-	entry := dialect.AuditEntry{ID: id, Who: p.who, Action: action, Selection: truncate(selection, dialect.MaxSelection), Why: p.why}
+	flags = selection.FitIDs(flags, dialect.MaxSelection)
+	entry := dialect.AuditEntry{ID: id, Who: p.who, Action: action, Selection: truncate(flags, dialect.MaxSelection), Why: p.why}
 	if err := p.o.engine().WriteAudit(ctx, p.o.db, entry); err != nil {
 		return 0, fmt.Errorf("%s: nothing is changed, because the audit cannot be written: %w", action, p.o.wrap("audit", err))
 	}
@@ -215,11 +217,11 @@ func (p *Operator) end(ctx context.Context, entry dialect.AuditEntry) error {
 	}
 }
 
-func limited(selection string, limit int) string {
+func limited(flags string, limit int) string {
 	if limit > 0 {
-		selection += " --limit " + strconv.Itoa(limit)
+		flags += " --limit " + strconv.Itoa(limit)
 	}
-	return selection
+	return flags
 }
 
 // truncate shortens s to at most the given number of bytes.

@@ -127,7 +127,7 @@ func (o *Outbox) waitingSelection(action string, f Filter, limit int, set *selec
 		}
 		return n, o.wrap(action, err)
 	}
-	flags := limited(f.ForParked().String(), limit)
+	flags := limited(f.ForParked().forAudit(), limit)
 	return &Selection{o: o, counts: set.Counts, notes: set.WaitingNotes(), set: set, close: set.Close, apply: audited(action, flags, apply)}
 }
 

@@ -127,7 +127,7 @@ func (o *Outbox) SelectUndo(ctx context.Context, f Filter, opts UndoOptions) (*S
 	if len(f.States) > 0 && !slices.Equal(f.States, []string{Discarded}) {
 		return nil, fmt.Errorf("%s: %w", ActionUndo, &InvalidError{Field: "state", Reason: "can only be discarded: replay other messages"})
 	}
-	flags := limited(f.String(), opts.Limit)
+	flags := limited(f.forAudit(), opts.Limit)
 	if opts.Reorder {
 		flags += " --reorder"
 	}
@@ -183,7 +183,7 @@ func (o *Outbox) wrapReplay(action string, err error) error {
 
 // replayFlags formats a replay for the audit log.
 func replayFlags(f Filter, opts ReplayOptions) string {
-	flags := limited(f.String(), opts.Limit)
+	flags := limited(f.forAudit(), opts.Limit)
 	if opts.NewIDs {
 		flags += " --new-ids"
 	}
@@ -214,14 +214,14 @@ func (o *Outbox) replayOf(action string, f Filter, opts ReplayOptions) (q select
 	negative := cmp.Or(configerr.NotNegative(options+".Limit", opts.Limit), configerr.NotNegative(options+".Rate", opts.Rate))
 	switch {
 	case f.IsEmpty():
-		err = invalid("filter", "is empty: select messages by id, key, topic, type or time, or say all")
+		err = invalid("filter", "is empty: select messages by id, key, topic, type, header or time, or say all")
 	case negative != nil:
 		err = configerr.Reword(invalid("limit and rate", "are numbers of messages: give 0 or more"), negative.Error())
 	default:
 		q.Filter, err = f.forReplay()
 	}
 	if err == nil && !o.source().Full() && (opts.NewIDs || !q.Plain()) {
-		err = fmt.Errorf("%s cannot give messages new ids, or select done ones by their error or enqueue: %w", o.engine().Dialect.Name(), errors.ErrUnsupported)
+		err = fmt.Errorf("%s cannot give messages new ids, or select done ones by their error, header or enqueue: %w", o.engine().Dialect.Name(), errors.ErrUnsupported)
 	}
 	if err == nil && opts.Resume != "" {
 		if bad := q.Resume(opts.Resume); bad != nil {

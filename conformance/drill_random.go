@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -14,6 +15,7 @@ func (d *drill) randomMessage(key string) outbox.Message {
 	m := d.message(key)
 	m.Topic = oneOf(d, "orders", "orders", paused.Topic)
 	m.Type = oneOf(d, "placed", "paid")
+	m.Headers = map[string]string{"tenant": oneOf(d, "acme", "Acme")}
 	if !d.oneIn(4) {
 		m.Revision = 0
 	}
@@ -59,7 +61,7 @@ func (d *drill) randomFilter(states ...string) outbox.Filter {
 	like := oneOf(d, candidates...)
 	f := outbox.Filter{All: true, States: states}
 	for range d.rand.IntN(3) {
-		switch d.rand.IntN(6) {
+		switch d.rand.IntN(7) {
 		case 0:
 			f.IDs = append(f.IDs, like.ID, oneOf(d, candidates...).ID, oneOf(d, d.model.items...).ID)
 		case 1:
@@ -75,6 +77,10 @@ func (d *drill) randomFilter(states ...string) outbox.Filter {
 			}
 		case 5:
 			f.EnqueuedSince = d.deployed
+		case 6:
+			if d.builtIn {
+				f.Headers = map[string]string{"tenant": cmp.Or(like.Headers["tenant"], "acme")}
+			}
 		}
 	}
 	return f

@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -50,7 +51,9 @@ func (d *drill) round() {
 // add puts new messages into the model.
 func (d *drill) add(messages []outbox.Message) {
 	for _, m := range messages {
-		m.Headers = make(map[string]string)
+		headers := make(map[string]string)
+		maps.Copy(headers, m.Headers)
+		m.Headers = headers
 		d.model.enqueue(&item{Message: m, recent: true, before: time.Now()})
 	}
 }

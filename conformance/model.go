@@ -76,6 +76,7 @@ func (it *item) matches(f outbox.Filter) bool {
 		f.Key != "" && f.Key != it.Key,
 		f.Topic != "" && f.Topic != it.Topic,
 		f.Type != "" && f.Type != it.Type,
+		f.Headers != nil && f.Headers["tenant"] != it.Headers["tenant"],
 		f.ExactError && f.Error != it.reason,
 		!f.EnqueuedSince.IsZero() && !it.recent:
 		return false

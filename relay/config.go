@@ -132,7 +132,7 @@ type Config struct {
 	// their first before any shelf. So an import with very long keys delays other imports, and one with few keys
 	// counts as late, because none of it stays shelved.
 	//
-	// Tenants share the circuit breaker of their topic or type. No filter or control selects a header. During a pause or a
+	// Tenants share the circuit breaker of their topic or type. No control selects a header. During a pause or a
 	// rate limit, quiet tenants' messages are shelved too.
 	Tenant string
 	// Observer receives the relay's events. Default: none.

@@ -16,7 +16,7 @@ func TestRepeatedFilterIsRefused(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	settings := strings.Fields("dsn schema prefix config by reason timeout lanes rate for max-wait max-payload " +
 		"since until enqueued-since older-than done limit after before resume")
-	lists := strings.Fields("id state outbox")
+	lists := strings.Fields("id state outbox header")
 	for name := range strings.FieldsSeq("parked find requeue discard replay purge erase skip audit positions status pause resume pace expire") {
 		c, _ := program.Find(name)
 		fs, _ := c.Flags()

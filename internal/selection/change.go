@@ -89,7 +89,7 @@ func (s *Source) locate(ctx context.Context, table dialect.Table, step []entry, 
 	for _, e := range step {
 		all[e.ID] = nil
 	}
-	rows, err := s.byID(ctx, table, dialect.Filter{}, slices.Collect(maps.Keys(all)))
+	rows, err := s.byID(ctx, table, Filter{}, slices.Collect(maps.Keys(all)))
 	for _, r := range rows {
 		all[r.ID] = append(all[r.ID], r)
 	}

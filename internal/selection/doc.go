@@ -10,7 +10,7 @@
 // # Files
 //
 //   - source.go reads an outbox in pages, and basic.go does so for an engine from another module. Package sqlrepair has the statements.
-//   - filter.go checks the conditions that a store does not, and list.go lists parked messages by them.
+//   - filter.go checks the conditions that a store does not, and list.go lists parked messages by them. headers.go validates a filter's headers.
 //   - window.go searches the done table in short statements, and published.go lists a page of it.
 //   - set.go holds the selected messages in order.
 //   - waiting.go selects for a requeue or a discard, and change.go carries it out.
@@ -20,5 +20,5 @@
 //   - order.go counts what a command does to the order of keys, and keys.go searches the tables for that.
 //   - undo.go selects the discarded messages that can safely return.
 //   - rest.go finds out whether a message can be edited.
-//   - notes.go words the warnings.
+//   - notes.go words the warnings, and audit.go shortens a list of ids for the audit log.
 package selection

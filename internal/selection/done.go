@@ -84,7 +84,7 @@ func (s *Source) donePages(ctx context.Context, q Request, visit func([]Row) err
 	if len(q.IDs) == 0 {
 		return stopped(s.windows(ctx, q, each))
 	}
-	rows, err := s.byID(ctx, dialect.DoneTable, q.Filter.Filter, q.IDs)
+	rows, err := s.byID(ctx, dialect.DoneTable, q.Filter, q.IDs)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (s *Source) replayable(ctx context.Context, q *Request, rows []Row) ([]Row,
 	}
 	history := make(map[[16]byte][]Row)
 	for _, table := range []dialect.Table{dialect.ReadyTable, dialect.ParkedTable, dialect.DoneTable} { // as messages move
-		found, err := s.byID(ctx, table, dialect.Filter{}, ids)
+		found, err := s.byID(ctx, table, Filter{Headers: q.Headers}, ids)
 		if err != nil {
 			return nil, err
 		}

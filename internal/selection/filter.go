@@ -12,6 +12,8 @@ import (
 type Filter struct {
 	dialect.Filter
 	Conditions
+	// Headers is a condition too. Only rows from [Source.listerFor] can meet it.
+	Headers map[string]string
 }
 
 // Conditions are the part of a filter that no store sees. The times are in UTC, so that == recognizes a zero one.
@@ -25,11 +27,11 @@ type Conditions struct {
 }
 
 // Plain reports whether a store can apply all of f.
-func (f *Filter) Plain() bool { return f.Conditions == Conditions{} }
+func (f *Filter) Plain() bool { return f.Conditions == Conditions{} && len(f.Headers) == 0 }
 
 // NeedsFull reports whether only a full source can apply f. Any other can check just the error.
 func (f *Filter) NeedsFull() bool {
-	return f.Conditions != Conditions{Error: f.Error, ExactError: f.ExactError}
+	return f.Conditions != Conditions{Error: f.Error, ExactError: f.ExactError} || len(f.Headers) > 0
 }
 
 // spares reports whether r is the notice of a loss that f does not name. Changing it would end an alarm unasked.
@@ -39,6 +41,8 @@ func (f *Filter) spares(r *Row) bool { return r.Loss && len(f.IDs) == 0 && f.Typ
 func (f *Filter) accepts(r *Row, begun int64) bool {
 	age := begun - r.Created
 	switch {
+	case len(f.Headers) > 0 && !r.HasHeaders:
+		return false
 	case f.Failed && r.Reason == "":
 		return false
 	case f.OlderThan > 0 && age < f.OlderThan.Microseconds():

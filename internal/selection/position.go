@@ -58,6 +58,9 @@ func (q *Request) checksum() []byte {
 	if !f.Plain() {
 		sum = sha256.Sum256(fmt.Appendf(sum[:], "%q %t %d %s", f.Error, f.ExactError, f.EnqueuedWithin, f.EnqueuedSince.UTC().Format(time.RFC3339Nano)))
 	}
+	if len(f.Headers) > 0 {
+		sum = sha256.Sum256(fmt.Appendf(sum[:], "%q", f.Headers)) // fmt sorts the names
+	}
 	if q.NewIDs {
 		return sum[4:8]
 	}

@@ -29,7 +29,6 @@ type Source struct {
 	db     dialect.DB
 	lanes  int
 	tables *sqlrepair.Tables // nil for an engine from another module
-	lister lister
 
 	reads, lookups, writes, steps batchsize.Size
 }
@@ -44,16 +43,23 @@ type lister interface {
 
 // New returns a source. It does no I/O.
 func New(e *engine.Engine, db dialect.DB, lanes int) *Source {
-	s := &Source{Window: windowRows, engine: e, db: db, lanes: lanes, lister: basic{e, db, lanes}}
+	s := &Source{Window: windowRows, engine: e, db: db, lanes: lanes}
 	if e.Has.Builtin {
 		s.tables = sqlrepair.New(e.SQL(), db)
-		s.lister = s.tables
 	}
 	return s
 }
 
-// Full reports whether the engine can list done messages, and select by the time of the enqueue.
+// Full reports whether the engine can list done messages, and select by a header or by the time of the enqueue.
 func (s *Source) Full() bool { return s.tables != nil }
+
+// listerFor returns a lister whose rows f can check.
+func (s *Source) listerFor(f Filter) lister {
+	if s.Full() {
+		return s.tables.Checking(f.Headers)
+	}
+	return basic{s.engine, s.db, s.lanes}
+}
 
 // try runs one step of up to most rows. It runs it again after a conflict, and with fewer rows if it is over the server's limit.
 func (s *Source) try(ctx context.Context, size *batchsize.Size, most int, do func(n int) error) error {
@@ -97,11 +103,11 @@ func (s *Source) pages(ctx context.Context, last Row, read func(last Row, n int)
 	}
 }
 
-// byID returns a table's rows that match f and have one of the ids, in the table's order.
-func (s *Source) byID(ctx context.Context, table dialect.Table, f dialect.Filter, ids [][16]byte) (all []Row, err error) {
+// byID returns a table's rows that match f and have one of the ids, in the table's order. The caller checks f's conditions.
+func (s *Source) byID(ctx context.Context, table dialect.Table, f Filter, ids [][16]byte) (all []Row, err error) {
 	err = inParts(ctx, s, &s.lookups, distinct(ids), func(part [][16]byte) error {
 		f.IDs = part
-		rows, err := s.lister.Lookup(ctx, table, f)
+		rows, err := s.listerFor(f).Lookup(ctx, table, f.Filter)
 		if err == nil {
 			all = append(all, rows...)
 		}

@@ -19,7 +19,7 @@ func (s *Source) ForRequeue(ctx context.Context, f Filter, limit int) (*Set, err
 func (s *Source) ForDiscard(ctx context.Context, f Filter, limit int) (*Set, error) {
 	parked := make(map[[16]byte]bool)
 	if len(f.States) == 0 {
-		rows, err := s.byID(ctx, dialect.ParkedTable, f.Filter, f.IDs)
+		rows, err := s.byID(ctx, dialect.ParkedTable, f, f.IDs)
 		if err != nil {
 			return nil, err
 		}
@@ -76,7 +76,7 @@ func (s *Source) waiting(ctx context.Context, f Filter, limit int, order directi
 // walk passes the waiting rows that match f to visit, until that returns false. It skips parked rows up to the
 // pos after. Messages move from ready to parked, so it reads the tables in that order. It may find a message in both.
 func (s *Source) walk(ctx context.Context, f Filter, after int64, visit func(*Row) bool) error {
-	begun, err := s.lister.Now(ctx)
+	begun, err := s.listerFor(f).Now(ctx)
 	if err != nil {
 		return err
 	}
@@ -92,10 +92,10 @@ func (s *Source) walk(ctx context.Context, f Filter, after int64, visit func(*Ro
 		}
 		return nil
 	}
-	parked := f.Filter
+	parked := f
 	if slices.Contains(f.States, dialect.Ready) {
 		parked.States = slices.DeleteFunc(slices.Clone(f.States), func(state string) bool { return state == dialect.Ready })
-		if err := s.walkReady(ctx, f.Filter, begun, each); err != nil || len(parked.States) == 0 {
+		if err := s.walkReady(ctx, f, begun, each); err != nil || len(parked.States) == 0 {
 			return err
 		}
 	}
@@ -107,12 +107,12 @@ func (s *Source) walk(ctx context.Context, f Filter, after int64, visit func(*Ro
 		return each(slices.DeleteFunc(rows, func(r Row) bool { return r.Pos <= after }))
 	}
 	return s.pages(ctx, Row{Pos: after}, func(last Row, n int) ([]Row, error) {
-		page, err := s.lister.Parked(ctx, parked, last.Pos, n)
+		page, err := s.listerFor(f).Parked(ctx, parked.Filter, last.Pos, n)
 		return unlessAllNew(page, begun), err
 	}, each)
 }
 
-func (s *Source) walkReady(ctx context.Context, f dialect.Filter, begun int64, each func([]Row) error) (err error) {
+func (s *Source) walkReady(ctx context.Context, f Filter, begun int64, each func([]Row) error) (err error) {
 	if len(f.IDs) > 0 {
 		rows, err := s.byID(ctx, dialect.ReadyTable, f, f.IDs)
 		if err != nil {
@@ -122,7 +122,7 @@ func (s *Source) walkReady(ctx context.Context, f dialect.Filter, begun int64, e
 	}
 	for lane := 0; lane < s.lanes && err == nil; lane++ {
 		err = s.pages(ctx, Row{}, func(last Row, n int) ([]Row, error) {
-			page, err := s.lister.Ready(ctx, f, lane, last.Seq, n)
+			page, err := s.listerFor(f).Ready(ctx, f.Filter, lane, last.Seq, n)
 			return unlessAllNew(page, begun), err
 		}, each)
 	}

@@ -32,11 +32,12 @@ func (s *Source) inWindow(ctx context.Context, at *dialect.Cursor, rows int, sea
 	return next, nil
 }
 
-// windows passes the done rows after q's cursor to visit, a page at a time. The caller checks q's Conditions.
+// windows passes the done rows after q's cursor to visit, a page at a time. The caller checks q's conditions.
 func (s *Source) windows(ctx context.Context, q Request, visit func([]Row) error) error {
-	read := s.tables.Done
+	tables := s.tables.Checking(q.Headers)
+	read := tables.Done
 	if q.Failed || q.Error != "" {
-		read = s.tables.DoneWithReason
+		read = tables.DoneWithReason
 	}
 	for at := &q.Cursor; at != nil; {
 		var page []Row

@@ -26,6 +26,8 @@ type Row struct {
 	Key          sql.Null[string]
 	KeyHash      int64
 	Erased       bool
+	// HasHeaders reports whether the row has the headers of [Tables.Checking]. It is false if there are none to check.
+	HasHeaders bool
 	// At is when the row entered its table, or last failed. Now is when it was read.
 	Created, At, Now int64
 }
@@ -163,12 +165,15 @@ func (t *Tables) list(ctx context.Context, table dialect.Table, rest string, b *
 // rows selects up to limit rows. The argument rest is the statement from the word FROM on.
 func (t *Tables) rows(ctx context.Context, tx *sql.Tx, table dialect.Table, rest string, b *binds, limit int) (list []Row, err error) {
 	columns := t.columns(table)
-	what := aliased(strings.Join(columns, ", "), table)
+	what := strings.Join(columns, ", ")
+	if len(t.headers) > 0 {
+		what += ", t.headers"
+	}
 	err = sqlstore.Each(ctx, tx, func(rows *sql.Rows) error {
-		r, err := scan(rows, len(columns))
+		r, err := t.scan(rows, len(columns))
 		list = append(list, r)
 		return err
-	}, t.e.Expand(fmt.Sprintf(t.e.Limit, what+rest, limit)), b.args...)
+	}, t.e.Expand(fmt.Sprintf(t.e.Limit, aliased(what, table)+rest, limit)), b.args...)
 	return list, err
 }
 
@@ -189,15 +194,21 @@ func (t *Tables) columns(table dialect.Table) []string {
 	}
 }
 
-func scan(rows *sql.Rows, columns int) (Row, error) {
+// scan reads that many columns, and then the headers if there are any to check.
+func (t *Tables) scan(rows *sql.Rows, columns int) (Row, error) {
 	var r Row
 	state := dialect.Ready
-	var id, topic, kind, key, reason []byte
+	var id, topic, kind, key, reason, headers []byte
 	var seq, revision, hash, due sql.NullInt64
 	into := []any{&id, &r.Lane, &r.Replay, &seq, &revision, &topic, &kind, &key, &hash, &r.Created, &r.At, &r.Now, &r.Pos, &r.Attempts, &reason, &state, &due, &r.Erased}
-	if err := rows.Scan(into[:columns]...); err != nil {
+	into = into[:columns]
+	if len(t.headers) > 0 {
+		into = append(into, &headers)
+	}
+	if err := rows.Scan(into...); err != nil {
 		return r, err
 	}
+	r.HasHeaders = len(t.headers) > 0 && hasHeaders(headers, t.headers)
 	copy(r.ID[:], id)
 	r.Seq, r.Revision = seq.Int64, revision.Int64
 	r.Topic, r.Type = string(topic), string(kind)

@@ -12,8 +12,9 @@ import (
 
 // Tables works on the tables of one outbox. Each method runs one transaction.
 type Tables struct {
-	e  optional.SQL
-	db dialect.DB
+	e       optional.SQL
+	db      dialect.DB
+	headers map[string]string // see Checking
 }
 
 // New returns the tables that e describes.
@@ -23,7 +24,7 @@ func New(e optional.SQL, db dialect.DB) *Tables {
 	if e.Ordered == nil {
 		e.Ordered = e.Read
 	}
-	return &Tables{e, db}
+	return &Tables{e: e, db: db}
 }
 
 // Denied reports whether err says that the user lacks a privilege.

@@ -62,6 +62,14 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(err)
 	_, err = tables.Backlog(ctx, 9)
 	f.OK(err)
+
+	checking := tables.Checking(map[string]string{"a": "b"})
+	for _, table := range []dialect.Table{dialect.ReadyTable, dialect.ParkedTable, dialect.DoneTable} {
+		rows(checking.Lookup(ctx, table, dialect.Filter{IDs: [][16]byte{delayed.ID}}))
+	}
+	rows(checking.Ready(ctx, dialect.Filter{}, lane, 0, 9))
+	rows(checking.Parked(ctx, dialect.Filter{}, 0, 9))
+	rows(checking.Done(ctx, dialect.Filter{}, all, 9))
 	return f.listing("repair", executed()[before:])
 }
 

@@ -81,6 +81,8 @@ var tests = []test{
 	{"SelectionIsFixed", testSelectionIsFixed},
 	{"SelectionSparesTwins", testSelectionSparesTwins},
 	{"SelectionFilters", testSelectionFilters},
+	{"SelectionByHeader", testSelectionByHeader},
+	{"ReplayByHeader", testReplayByHeader},
 	{"UndoInParts", testUndoInParts},
 	{"UndoRaced", testUndoRaced},
 	{"UndoBegunByOlderRelease", testUndoBegunByOlderRelease},

@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
@@ -28,7 +29,10 @@ var Audit = cli.Command{
 Lists the changes that operators made, newest first: each requeue, edit, discard,
 undo, replay, skip, reread, purge, erase, pause, resume, pace, expire, takeover and drop
 of partitions. What relays do by themselves is not listed. An action without an end is
-still running or its process died, so it is unknown how much it changed.` + scope.Help,
+still running or its process died, so it is unknown how much it changed.
+
+The table shortens a long list of ids, and --json has all that the log has: about 45
+for each action, and the number of all. The log never has the value of a --header.` + scope.Help,
 	Examples: `
   outbox audit --limit 20`,
 	FlagGroups: []cli.FlagGroup{{Title: "Paging flags", Names: "limit before"}},
@@ -101,8 +105,9 @@ func audit(ctx context.Context, p *cli.Process, o *database.Opened, before int64
 		if !counts(a.Action) {
 			changed = "-"
 		}
+		flags := selection.FitIDs(a.Selection, selection.TableFlags)
 		r.Rows = append(r.Rows, []string{
-			a.BegunAt.UTC().Format(time.RFC3339), short(a.Who, 40), a.Action, changed, ended, short(a.Selection, 60), cmp.Or(short(a.Why, 60), "-"),
+			a.BegunAt.UTC().Format(time.RFC3339), short(a.Who, 40), a.Action, changed, ended, short(flags, 60), cmp.Or(short(a.Why, 60), "-"),
 		})
 	}
 	if next != nil {

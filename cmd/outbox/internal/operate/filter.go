@@ -9,11 +9,12 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/timestamp"
 )
 
 // filterGroup orders the filters of the commands that select waiting messages.
-var filterGroup = cli.FlagGroup{Title: "Filter flags", Names: "id key topic type state error exact-error enqueued-since older-than all"}
+var filterGroup = cli.FlagGroup{Title: "Filter flags", Names: "id key topic type header state error exact-error enqueued-since older-than all"}
 
 // filterFlags holds the flags that select messages.
 type filterFlags struct {
@@ -29,8 +30,27 @@ func (f *filterFlags) flags(fs *flag.FlagSet) {
 	})
 	fs.Func("topic", "messages of this `topic`", notEmpty(&f.Topic))
 	fs.Func("type", "messages of this `type`", notEmpty(&f.Type))
+	f.headers(fs, "")
 	f.incident(fs, "")
 	fs.BoolVar(&f.All, "all", false, "all messages; required to change messages without another filter")
+}
+
+// headers defines --header. Its usage begins with condition.
+func (f *filterFlags) headers(fs *flag.FlagSet, condition string) {
+	fs.Func("header", condition+"messages with this header, as `name=value`; case matters; may be repeated with other names", func(s string) error {
+		name, value, err := selection.ParseHeader(s)
+		if err != nil {
+			return err
+		}
+		if old, given := f.Headers[name]; given && old != value {
+			return errors.New("has a second value: keep one, or run the command once for each")
+		}
+		if f.Headers == nil {
+			f.Headers = make(map[string]string)
+		}
+		f.Headers[name] = value
+		return nil
+	})
 }
 
 // incident defines the flags that select by the error and by the time of the enqueue. Each usage begins with condition.

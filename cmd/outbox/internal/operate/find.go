@@ -59,7 +59,7 @@ receivers has sent a report.` + scope.Help,
   outbox find --state expired --topic login-codes --since 2h`,
 	FlagGroups: []cli.FlagGroup{
 		{Title: "Search flags", Names: "id key state limit after"},
-		{Title: "Filter flags", Names: "topic type error exact-error failed since until enqueued-since"},
+		{Title: "Filter flags", Names: "topic type header error exact-error failed since until enqueued-since"},
 	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
@@ -71,6 +71,7 @@ receivers has sent a report.` + scope.Help,
 		f.states(fs, "list the messages in this `state`: published, expired, or discarded, which includes expired", outbox.Published, outbox.Expired, outbox.Discarded)
 		fs.Func("topic", "with --state: messages of this `topic`", notEmpty(&f.Topic))
 		fs.Func("type", "with --state: messages of this `type`", notEmpty(&f.Type))
+		f.headers(fs, "with --state: ")
 		f.incident(fs, "with --state: ")
 		f.times(fs, "with --state: messages done")
 		fs.BoolVar(&opts.Failed, "failed", false, "with --state published: messages that have a last error")
@@ -89,8 +90,8 @@ receivers has sent a report.` + scope.Help,
 			switch {
 			case byState && (byKey || byID):
 				return cli.Usagef("state is not for --key or ids: give only one of them")
-			case !byState && cli.Given(fs, "topic", "type", "error", "exact-error", "since", "until", "enqueued-since"):
-				return cli.Usagef("filters by topic, type, error and time are for --state published, expired or discarded: add it, or see `outbox parked`")
+			case !byState && cli.Given(fs, "topic", "type", "header", "error", "exact-error", "since", "until", "enqueued-since"):
+				return cli.Usagef("filters by topic, type, header, error and time are for --state published, expired or discarded: add it, or see `outbox parked`")
 			case byKey && byID:
 				return cli.Usagef("give one --key, or ids")
 			case !published && cli.Given(fs, "failed", "after"):

@@ -31,7 +31,8 @@ requeue retries them, and discard drops them.
 The command lists parked messages and their reasons, in the order they were parked, a
 page at a time. All filters must match; without any, it lists everything. Long keys
 and reasons are shortened on a terminal, but not in a pipe. --json includes the
-headers, and with --payload the payloads.
+headers, and with --payload the payloads. --header may read all parked messages,
+in short steps and without a time limit.
 
 It takes the filters of discard. Ready messages are not parked, so --state any and
 --state unscheduled leave them out, and say so.` + scope.Help,
@@ -68,6 +69,7 @@ It takes the filters of discard. Ready messages are not parked, so --state any a
 			j := scope.Job{
 				List:   []string{"POS", "ID", "STATE", "KEY", "TOPIC", "TYPE", "ATTEMPTS", "DUE IN", "PARKED AT", "REASON"},
 				AsJSON: *asJSON, End: scope.IfNoRows("nothing is parked that matches"),
+				Long: len(f.Headers) > 0,
 				Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 					return parked(ctx, p, o, f.Filter, *after, *limit, *payload)
 				},

@@ -50,7 +50,7 @@ server's timeout ends the search, narrow it with --since and --until.` + scope.C
   outbox replay --state expired --topic orders --since 10m
   outbox replay --prefix billing --type order.placed --since 2h --new-ids`,
 	FlagGroups: []cli.FlagGroup{
-		{Title: "Filter flags", Names: "id key topic type state since until error exact-error enqueued-since all"},
+		{Title: "Filter flags", Names: "id key topic type header state since until error exact-error enqueued-since all"},
 		{Title: "Replay flags", Names: "dry-run limit rate new-ids resume"},
 	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
@@ -77,7 +77,7 @@ server's timeout ends the search, narrow it with --since and --until.` + scope.C
 			case opts.Rate < 0:
 				return cli.Usagef("rate is %d: give a number above 0, or 0 for no bound", opts.Rate)
 			case f.filter().IsEmpty():
-				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --state, --error, --enqueued-since, --since or --until, or --all")
+				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --header, --state, --error, --enqueued-since, --since or --until, or --all")
 			}
 			j := scope.Job{Changes: !opts.DryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 				return replay(ctx, p, o, by, f.filter(), opts)

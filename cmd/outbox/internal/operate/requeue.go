@@ -58,7 +58,8 @@ undo takes a discard back until the retention ends, unless the key has gone on.`
 	Examples: `
   outbox discard --id 0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11
   outbox discard --topic orders --error 'unknown customer' --dry-run
-  outbox discard --state unscheduled --type order.placed --enqueued-since 2h`,
+  outbox discard --state unscheduled --type order.placed --enqueued-since 2h
+  outbox discard --state unscheduled --header tenant=acme --dry-run`,
 	FlagGroups: []cli.FlagGroup{
 		filterGroup,
 		{Title: "Discard flags", Names: "dry-run limit"},
@@ -101,7 +102,7 @@ func changeSetup(
 				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
 			}
 			if f.IsEmpty() {
-				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --state, --error, --enqueued-since or --older-than, or --all")
+				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --header, --state, --error, --enqueued-since or --older-than, or --all")
 			}
 			return s.Run(ctx, p, scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 				if done == "requeued" {

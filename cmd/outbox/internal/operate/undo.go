@@ -35,7 +35,7 @@ interrupted, run it again. --since and --until select by the time of the discard
   outbox undo --topic orders --since 10m --dry-run
   outbox undo --topic orders --since 10m --reason 'discarded by mistake'`,
 	FlagGroups: []cli.FlagGroup{
-		{Title: "Filter flags", Names: "id key topic type since until error exact-error enqueued-since all"},
+		{Title: "Filter flags", Names: "id key topic type header since until error exact-error enqueued-since all"},
 		{Title: "Undo flags", Names: "dry-run limit reorder"},
 	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
@@ -54,7 +54,7 @@ interrupted, run it again. --since and --until select by the time of the discard
 				return err
 			}
 			if f.filter().IsEmpty() {
-				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --error, --enqueued-since, --since or --until, or --all")
+				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --header, --error, --enqueued-since, --since or --until, or --all")
 			}
 			return s.Run(ctx, p, scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 				p.Progress().Show("selecting …")
