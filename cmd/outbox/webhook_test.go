@@ -64,6 +64,30 @@ func TestRelayToWebhook(t *testing.T) {
 	}
 }
 
+func TestMinimalWebhook(t *testing.T) {
+	bodies := make(chan []byte, 1)
+	endpoint := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		select {
+		case bodies <- body:
+		default: // a retry
+		}
+	}))
+	defer endpoint.Close()
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a")
+	url := endpoint.URL + "#allow=127.0.0.1&minimal=true"
+	r := s.Run(nil, "relay", "--publish", url+"&plain_headers=tenant", "--until-empty")
+	if r.Code != cli.ExitUsage || !strings.Contains(r.Err, "leave out option plain_headers") {
+		t.Fatalf("with plain_headers, the relay ended with %v, want a refusal that names the option", r)
+	}
+	s.OK("", "relay", "--publish", url, "--until-empty", "--source", "/shop")
+	body := string(<-bodies)
+	if !strings.Contains(body, `"source":"/shop"`) || strings.Contains(body, `"sequence"`) {
+		t.Errorf("the endpoint got %s, want the source and no sequence", body)
+	}
+}
+
 func TestWebhookCountsTimeouts(t *testing.T) {
 	endpoint := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.ReadAll(r.Body)

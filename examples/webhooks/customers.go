@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -45,7 +46,7 @@ type customers struct {
 	quietDone chan struct{}
 
 	mu       sync.Mutex
-	types    map[string][]string // what has arrived, by key
+	types    map[string][]string // what has arrived, by order
 	orders   map[string]int      // the orders whose steps have all arrived in order, by topic
 	quiet    int                 // the same, of all quiet customers
 	imported int                 // the importer's orders when the quiet customers had theirs
@@ -63,7 +64,8 @@ func (c *customers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	m, err := webhook.Decode(r.Header, body)
-	if err != nil {
+	var data struct{ Order int }
+	if err != nil || json.Unmarshal(m.Payload, &data) != nil {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
@@ -80,17 +82,17 @@ func (c *customers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		time.Sleep(150 * time.Millisecond)
 	}
-	c.accept(topic, m.Key, m.Type)
+	c.accept(topic, fmt.Sprint(topic, "/", data.Order), m.Type)
 }
 
-func (c *customers) accept(topic, key, step string) {
+func (c *customers) accept(topic, order, step string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if slices.Contains(c.types[key], step) {
+	if slices.Contains(c.types[order], step) {
 		return // a duplicate
 	}
-	c.types[key] = append(c.types[key], step)
-	if !slices.Equal(c.types[key], steps()) {
+	c.types[order] = append(c.types[order], step)
+	if !slices.Equal(c.types[order], steps()) {
 		return
 	}
 	c.orders[topic]++

@@ -92,8 +92,9 @@ func (s *service) register(ctx context.Context, topic, url string) (string, erro
 func (s *service) placeOrders(ctx context.Context, topic string, n int) error {
 	var messages []outbox.Message
 	for order := range n {
+		payload := fmt.Appendf(nil, `{"order":%d}`, order)
 		for _, step := range steps() {
-			messages = append(messages, outbox.Message{Topic: topic, Key: fmt.Sprint(topic, "/", order), Type: step, Payload: []byte("{}")})
+			messages = append(messages, outbox.Message{Topic: topic, Key: fmt.Sprint(topic, "/", order), Type: step, Payload: payload})
 		}
 	}
 	return s.box.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {

@@ -1,4 +1,4 @@
-// Package media reports whether content types and payloads are JSON.
+// Package media reports whether content types and payloads are JSON, and writes a payload into an event accordingly.
 package media
 
 import (

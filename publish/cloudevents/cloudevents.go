@@ -49,10 +49,7 @@
 package cloudevents
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -138,7 +135,7 @@ func Append(dst []byte, source string, m *relay.Message) []byte {
 		dst = append(dst, '"')
 	}
 	dst = appendHeaders(dst, m.Headers)
-	dst = appendData(dst, m.ContentType, m.Payload)
+	dst = media.AppendData(dst, m.ContentType, m.Payload)
 	return append(dst, '}')
 }
 
@@ -197,25 +194,6 @@ func isString(value string) bool {
 	return utf8.ValidString(value) && !strings.ContainsFunc(value, func(r rune) bool {
 		return unicode.IsControl(r) || r&0xfffe == 0xfffe || r >= 0xfdd0 && r <= 0xfdef // control characters, noncharacters
 	})
-}
-
-func appendData(dst []byte, contentType string, payload []byte) []byte {
-	switch {
-	case payload == nil:
-		return dst
-	case media.IsJSON(contentType) && utf8.Valid(payload) && json.Valid(payload):
-		dst = append(dst, `,"data":`...)
-		if !bytes.ContainsAny(payload, "\r\n") {
-			return append(dst, payload...)
-		}
-		line := bytes.NewBuffer(dst)
-		_ = json.Compact(line, payload) // cannot fail: the payload is valid JSON
-		return line.Bytes()
-	default:
-		dst = append(dst, `,"data_base64":"`...)
-		dst = base64.StdEncoding.AppendEncode(dst, payload)
-		return append(dst, '"')
-	}
 }
 
 // appendText appends a comma and a JSON object member with a string value.

@@ -29,6 +29,9 @@ const (
 
 // encode returns the request header and body for m. An error means that m can never be sent.
 func (p *Publisher) encode(m *relay.Message, authorization string, keys []key) (http.Header, []byte, error) {
+	if p.minimal {
+		m = minimalMessage(m)
+	}
 	for name, value := range m.Headers {
 		if !utf8.ValidString(name) || !utf8.ValidString(value) {
 			return nil, nil, fmt.Errorf("header %q is not UTF-8: encode it, for example as base64", name)
@@ -45,12 +48,9 @@ func (p *Publisher) encode(m *relay.Message, authorization string, keys []key) (
 	}
 	var body []byte
 	if p.mode == Binary && isPlain(m.ContentType) {
-		attributes, err := cloudevents.Attributes(p.source, m)
+		attributes, err := p.attributes(m)
 		if err != nil {
 			return nil, nil, err
-		}
-		if m.Key != "" {
-			attributes = append(attributes, cloudevents.Attribute{Name: cloudevents.PartitionKey, Value: m.Key})
 		}
 		for _, a := range attributes {
 			if a.Name == "datacontenttype" {
@@ -61,10 +61,7 @@ func (p *Publisher) encode(m *relay.Message, authorization string, keys []key) (
 		}
 		body = bytes.Clone(m.Payload) // a request may outlast the call
 	} else {
-		body = cloudevents.Append(nil, p.source, m)
-		if m.Key != "" {
-			body = cloudevents.AppendAttribute(body, cloudevents.PartitionKey, m.Key)
-		}
+		body = p.structured(m)
 		h.Set("Content-Type", cloudevents.ContentType)
 	}
 	id, now := event.DuplicateID(m), strconv.FormatInt(time.Now().Unix(), 10)
@@ -74,6 +71,33 @@ func (p *Publisher) encode(m *relay.Message, authorization string, keys []key) (
 		h.Set(signatureHeader, signatures(keys, id, now, body))
 	}
 	return h, body, nil
+}
+
+// attributes returns the attributes of m for binary mode.
+func (p *Publisher) attributes(m *relay.Message) ([]cloudevents.Attribute, error) {
+	if p.minimal {
+		return minimalAttributes(p.source, m), nil
+	}
+	attributes, err := cloudevents.Attributes(p.source, m)
+	if err != nil {
+		return nil, err
+	}
+	if m.Key != "" {
+		attributes = append(attributes, cloudevents.Attribute{Name: cloudevents.PartitionKey, Value: m.Key})
+	}
+	return attributes, nil
+}
+
+// structured returns m as an event in JSON.
+func (p *Publisher) structured(m *relay.Message) []byte {
+	if p.minimal {
+		return minimalEvent(p.source, m)
+	}
+	body := cloudevents.Append(nil, p.source, m)
+	if m.Key != "" {
+		body = cloudevents.AppendAttribute(body, cloudevents.PartitionKey, m.Key)
+	}
+	return body
 }
 
 // isPlain reports whether a content type fits in Content-Type and does not imply structured
@@ -99,8 +123,8 @@ func isReserved(name string) bool {
 	return false
 }
 
-// Decode restores a message from a [Publisher]'s request, except for its Age. Use [Verify] to
-// authenticate the sender.
+// Decode restores a message from a [Publisher]'s request, except for its Age and what Config.Minimal
+// leaves out. Use [Verify] to authenticate the sender.
 func Decode(header http.Header, body []byte) (relay.Message, error) {
 	m, err := decode(header, body)
 	if err != nil {

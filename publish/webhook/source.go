@@ -53,7 +53,7 @@ type SourceConfig struct {
 //     full. The message may be stored all the same.
 //
 // Concurrent requests share a transaction. A key keeps its order, across any number of instances, if the sender
-// waits for each 204 before it sends the key's next message. A relay does so.
+// waits for each 204 before it sends the key's next message. A relay does so, but with Config.Minimal it sends no key.
 //
 // The signature covers only the body, webhook-id and webhook-timestamp. The id of a plain message is its webhook-id.
 // Headers that are named like credentials or signatures are not stored, and neither are those that route a request.

@@ -10,6 +10,9 @@
 // denotes an event. The headers traceparent, tracestate and those in Config.PlainHeaders are
 // also sent as request headers. [Decode] reads both modes.
 //
+// Those attributes tell much about the sender: sequence, for example, counts the messages of all
+// topics. For endpoints outside your organization, set Config.Minimal.
+//
 // Structured mode may remove white space between the tokens of a JSON payload. Binary mode may
 // exceed the 8 KiB of headers that many servers allow.
 //
@@ -79,6 +82,8 @@ package webhook
 // Where to change what:
 //
 //	publish.go  sending
+//	event.go    what a request holds
+//	minimal.go  the same, with Config.Minimal
 //	lookup.go   finding a topic's endpoint
 //	chooser.go  the same, for NewHosts
 //	answer.go   what an HTTP status means
@@ -123,6 +128,18 @@ type Config struct {
 	Source string
 	// Mode is how an event is put into a request. Default: [Structured].
 	Mode Mode
+	// Minimal sends only what an endpoint outside your organization needs: the payload, the attributes specversion, id,
+	// source, type, time and datacontenttype, and in binary mode nodata. The topic, the key, the message's headers, its
+	// trace context and all counters stay private, so PlainHeaders must be empty. The source is always the one
+	// in this Config, never the relay's. Header, Credentials and the signature still apply.
+	//
+	// The id is the message's own, so that you can find a message that a customer asks about. A generated id holds
+	// a time and random bits. webhook-id is that id even for a replay, so an endpoint drops a replay that it has seen.
+	//
+	// The relay still sends each key's messages in order. But a [Source] gets no key, so its consumer handles them in
+	// any order. It also derives another id from source and id, so it may handle a message twice that arrives
+	// both with and without Minimal. Default: false.
+	Minimal bool
 	// Secrets sign every request. Each adds a signature, so secrets can be rotated. An HMAC
 	// secret is whsec_ and the base64 of 24 to 64 bytes. An ed25519 key is whsk_ and the base64
 	// of its 32-byte seed, or of the seed and the public key. Default: no signature.
@@ -166,6 +183,7 @@ type Config struct {
 // keep order by itself.
 type Publisher struct {
 	mode      Mode
+	minimal   bool
 	source    string
 	header    http.Header
 	keys      []key
@@ -272,6 +290,9 @@ func newPublisher(cfg Config) (*Publisher, error) {
 	if cfg.Mode != Structured && cfg.Mode != Binary {
 		errs = append(errs, fmt.Errorf("Config.Mode must be Structured or Binary, got %d", cfg.Mode))
 	}
+	if cfg.Minimal && len(cfg.PlainHeaders) > 0 {
+		errs = append(errs, errors.New("Config.Minimal sends none of a message's headers: leave out Config.PlainHeaders, and put what the endpoint needs in the payload"))
+	}
 	if cfg.MinConcurrency < 0 {
 		errs = append(errs, fmt.Errorf("Config.MinConcurrency must be positive, got %d", cfg.MinConcurrency))
 	}
@@ -289,7 +310,7 @@ func newPublisher(cfg Config) (*Publisher, error) {
 		return nil, fmt.Errorf("webhook publisher: %w", err)
 	}
 	p := &Publisher{
-		mode: cfg.Mode, source: source, header: make(http.Header), keys: keys,
+		mode: cfg.Mode, minimal: cfg.Minimal, source: source, header: make(http.Header), keys: keys,
 		renew: cfg.Credentials, plain: slices.Clone(cfg.PlainHeaders),
 		class: relay.Class{CountsTimeouts: cfg.CountTimeouts},
 		gates: gates{least: cmp.Or(cfg.MinConcurrency, defaultConcurrency), hosts: make(map[string]*gate)},

@@ -18,7 +18,8 @@ import (
 var webhookKind = kind{
 	system: "webhook", schemes: []string{"http", "https"}, publisher: openWebhook, source: webhookSource,
 	publisherForm: form{"https://host/path", `one CloudEvent per request, http or https; accepted on 2xx;
-options follow a #, as in #mode=binary&allow=10.0.0.0/8`},
+options follow a #, as in #mode=binary&allow=10.0.0.0/8;
+minimal=true hides keys, headers and counters from an outside endpoint`},
 	sourceForm: form{"http://127.0.0.1:8081/path", `listens for webhooks, signed with OUTBOX_WEBHOOK_SECRETS or the
 secrets_file as it is at startup; options follow a #: binary=true
 accepts binary mode, unsigned=true unsigned requests; also max_body (8388608),
@@ -27,7 +28,7 @@ tolerance (5m), topic, and for https:// cert and key`},
 
 var webhookNames = optionNames{
 	connection: "cert key secrets_file",
-	publisher:  "allow authorization_file ca count_timeouts gone_pause min_concurrency mode plain_headers",
+	publisher:  "allow authorization_file ca count_timeouts gone_pause min_concurrency minimal mode plain_headers",
 	source:     "binary max_body tolerance topic unsigned",
 }
 
@@ -42,7 +43,7 @@ func openWebhook(b *brokerURL, source string) (relay.Publisher, error) {
 	cfg := webhook.Config{
 		Source: source, Header: make(http.Header), PlainHeaders: b.list("plain_headers"), Allow: b.networks("allow"),
 		TLS: b.tlsUnless("http"), MinConcurrency: b.number("min_concurrency"), GonePause: b.duration("gone_pause"),
-		CountTimeouts: b.boolean("count_timeouts", false),
+		CountTimeouts: b.boolean("count_timeouts", false), Minimal: b.boolean("minimal", false),
 	}
 	switch b.options["mode"] {
 	case "", "structured":
