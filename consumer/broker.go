@@ -25,6 +25,8 @@ const (
 // errUncounted is the only doubt that is no failure: the source works, but can never count.
 var errUncounted = errors.New("the source cannot count them, so Run waits for a minute without a sign of a backlog: allow more time, or leave out Relay.UntilEmpty")
 
+var errCountFails = errors.New("the source cannot count them all at present: see the log and `outbox status`, and run again")
+
 // A brokerWatch decides from a source's counts when the consumer has caught up, and when to give up on that.
 //
 // Only a count shows an empty broker. Silence may be a group that is still joining, or a broker that is away.
@@ -127,7 +129,7 @@ func (w *brokerWatch) explain(s *outbox.ReceiverState) error {
 	case w.cannotCount():
 		return errUncounted
 	default:
-		return errors.New("the source cannot count them all at present: see the log and `outbox status`, and run again")
+		return errCountFails
 	}
 }
 

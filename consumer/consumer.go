@@ -76,7 +76,7 @@ package consumer
 
 // Where to change what:
 //
-//   - open.go prepares the tables, and ready.go says whether handlers can run.
+//   - open.go prepares the tables, and ready.go says whether handlers can run. advice.go fits an outbox's remedies to Open.
 //   - run.go runs the receiver and the relay, and concurrency.go says how many calls that relay gets.
 //   - handle.go registers handlers, and settings.go has their limits. unknown.go has the types without one.
 //   - share.go says whose transactions may be shared.
@@ -93,11 +93,14 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/configerr"
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
@@ -163,6 +166,7 @@ type Consumer struct {
 	cfg        Config
 	identity   *handling.Consumer
 	outbox     *outbox.Outbox
+	opened     bool // by Open, so the outbox's settings come from cfg
 	engine     *engine.Engine
 	inbox      *inbox.Inbox
 	records    trail.Inbox
@@ -215,13 +219,13 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
+	r, err := relay.New(o, c, c.cfg.Relay) // before the receiver, which inherits some of its settings
+	if err != nil {
+		return nil, fmt.Errorf("new consumer: %w", configerr.Nest(err, "Relay"))
+	}
 	c.receiver, err = receive.New(o, c.cfg.Receive)
 	if err != nil {
-		return nil, fmt.Errorf("new consumer: %w", err)
-	}
-	r, err := relay.New(o, c, c.cfg.Relay)
-	if err != nil {
-		return nil, fmt.Errorf("new consumer: %w", err)
+		return nil, fmt.Errorf("new consumer: %w", configerr.Nest(err, "Receive"))
 	}
 	c.lease = r.Config().Lease
 	c.flagUse = c.chooseFlagUse()
@@ -242,6 +246,8 @@ func (c Config) check() error {
 	switch {
 	case len(c.Name) > inbox.MaxConsumer:
 		return fmt.Errorf("Config.Name must have at most %d bytes, got %d", inbox.MaxConsumer, len(c.Name))
+	case !utf8.ValidString(c.Name) || strings.ContainsRune(c.Name, 0):
+		return fmt.Errorf("Config.Name must be text, got %q", c.Name)
 	case c.Concurrency < 0:
 		return fmt.Errorf("Config.Concurrency must be positive, got %d", c.Concurrency)
 	case c.UnknownWait < 0 && c.UnknownWait != NoWait:

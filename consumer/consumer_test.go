@@ -281,11 +281,11 @@ func TestOpenCreatesItsOwnTables(t *testing.T) {
 		}
 	}
 	for want, cfg := range map[string]consumer.Config{
-		"Config.Name":    {},
-		"outgoing":       {Name: "outbox"},
-		"reserved":       {Name: "outbox.received"},
-		"PassKey":        {Name: "a", Revisions: true, Relay: relay.Config{OnDead: relay.PassKey}},
-		"Config.Workers": {Name: "a", Relay: relay.Config{Workers: -1}},
+		"Config.Name":          {},
+		"outgoing":             {Name: "outbox"},
+		"reserved":             {Name: "outbox.received"},
+		"PassKey":              {Name: "a", Revisions: true, Relay: relay.Config{OnDead: relay.PassKey}},
+		"Config.Relay.Workers": {Name: "a", Relay: relay.Config{Workers: -1}},
 	} {
 		if _, err := consumer.Open(t.Context(), db, sqlite.New(), cfg); !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want ErrInvalid about %q", err, want)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/passthrough"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -31,6 +32,9 @@ func (c *Consumer) runUntilEmpty(ctx context.Context, r *relay.Relay) error {
 	stop()
 	if err := cmp.Or(err, <-received); err != nil {
 		return err
+	}
+	if errors.Is(broker.doubt, errCountFails) {
+		broker.doubt = shell.AddressError(errCountFails, shell.Selector(c.outbox.Tables()))
 	}
 	uncounted := errors.Is(broker.doubt, errUncounted)
 	switch {

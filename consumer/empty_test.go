@@ -83,7 +83,7 @@ type scheduledJob struct {
 func (j scheduledJob) test(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 152*time.Second)
 	defer cancel()
-	box := outboxtest.New(t, outbox.Config{})
+	box := outboxtest.New(t, outbox.Config{Prefix: "billing"})
 	var log strings.Builder
 	c, err := consumer.New(box, consumer.Config{
 		Name: "billing", Source: j.source, Logger: slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), &log), nil)),
@@ -169,7 +169,7 @@ func TestUntilEmptyWithSource(t *testing.T) {
 		"down":                         {source: down, handled: 1, failure: "connection refused"},
 		"missing topic":                {source: warning, handled: 1, failure: "no such topic"},
 		"silent":                       {source: reporting(), handled: 1, failure: "does not report"},
-		"the count fails":              {source: failingCount(reporting()), handled: 1, failure: "cannot count"},
+		"the count fails":              {source: failingCount(reporting()), handled: 1, failure: "cannot count them all at present: see the log and `outbox status --prefix billing`"},
 		"the count fails later":        {source: delivering(3, 1, reporting(-1)), handled: 4, failure: "cannot count"},
 		"the count fails after a zero": {source: delivering(1, 0, reporting(-1)), handled: 2, failure: "cannot count"},
 		"one count of many fails":      {source: failingCount(reporting(-1, 0)), handled: 1, failure: "cannot count"},

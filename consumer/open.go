@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/configerr"
 	"github.com/outbox-suite/outbox/internal/startup"
 )
 
@@ -36,13 +36,14 @@ func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Cons
 			return err
 		}
 		if _, err := o.Migrate(ctx); err != nil { // it may take longer than a try
-			return fmt.Errorf("cannot create or upgrade its tables; their owner can run `%s`: %w", cfg.migrateCommand(o), err)
+			return cfg.migrateError(o, err)
 		}
 		return o.Check(ctx)
 	}
 	if err := startup.Try(ctx, cfg.Relay.WaitForDatabase, d, prepare, startup.Warn(ctx, cmp.Or(cfg.Logger, slog.Default()))); err != nil {
-		return nil, fmt.Errorf("open consumer: %w", err)
+		return nil, fmt.Errorf("open consumer: %w", adviseOpen(err))
 	}
+	c.opened = true
 	return c, nil
 }
 
@@ -64,16 +65,7 @@ func (c Config) newOutbox(db *sql.DB, d dialect.Dialect) (*outbox.Outbox, error)
 	settings.Logger = cmp.Or(settings.Logger, c.Logger)
 	o, err := outbox.New(db, d, settings)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", blame, err)
+		return nil, fmt.Errorf("%s: %w", blame, configerr.Nest(err, "Outbox"))
 	}
 	return o, nil
-}
-
-// migrateCommand returns the command that creates the tables of o.
-func (c Config) migrateCommand(o *outbox.Outbox) string {
-	command := "outbox migrate" + shell.Selector(o.Tables())
-	if c.Outbox != nil && c.Outbox.Lanes != 0 {
-		command += fmt.Sprintf(" --lanes %d", c.Outbox.Lanes)
-	}
-	return command
 }

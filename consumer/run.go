@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/configerr"
 	"github.com/outbox-suite/outbox/internal/seat"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -28,7 +29,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 	}
 	r, err := relay.New(c.outbox, c, c.relayConfig(ctx))
 	if err != nil {
-		return fmt.Errorf("consumer: %w", err)
+		return fmt.Errorf("consumer: %w", configerr.Nest(err, "Relay"))
 	}
 	leave, err := seat.Take(c.outbox, c.cfg.Name)
 	if err != nil {
@@ -39,6 +40,11 @@ func (c *Consumer) Run(ctx context.Context) error {
 	c.start(ctx)
 	c.tryBegins(ctx)
 	c.relay.Store(r)
+	return c.advise(c.run(ctx, r))
+}
+
+// run runs r, and beside it the receiver if there is a source.
+func (c *Consumer) run(ctx context.Context, r *relay.Relay) error {
 	switch {
 	case c.cfg.Source == nil:
 		return r.Run(ctx)

@@ -92,7 +92,8 @@ func (c *Consumer) missingReceiptError(ctx context.Context, m *relay.Message) er
 			return dialect.ErrStale
 		}
 	}
-	return Permanent(fmt.Errorf("the message was enqueued here, not received: give the consumer another prefix than %q, which a producer uses", c.outbox.Tables().Prefix))
+	err := fmt.Errorf("the message was enqueued here, not received: give the consumer another prefix than %q, which a producer uses", c.outbox.Tables().Prefix)
+	return Permanent(c.advise(err))
 }
 
 // mayBePurged reports whether the inbox may have forgotten a message of this time. The relay's own

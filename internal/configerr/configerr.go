@@ -46,6 +46,21 @@ func Rename(err error, spell func(key string) string) error {
 	return Reword(err, text)
 }
 
+// Nest renames the settings in the text of err for a Config that holds theirs in a field. With the field
+// "Relay", Config.PollMax becomes Config.Relay.PollMax. It returns nil for nil.
+func Nest(err error, field string) error {
+	if err == nil {
+		return nil
+	}
+	text := goName.ReplaceAllStringFunc(err.Error(), func(match string) string {
+		if strings.HasPrefix(match, `"`) {
+			return match
+		}
+		return strings.Replace(match, "Config.", "Config."+field+".", 1)
+	})
+	return Reword(err, text)
+}
+
 // Reword returns an error that wraps err and has the given text.
 func Reword(err error, text string) error {
 	if text == err.Error() {
