@@ -127,7 +127,8 @@ func (c *Consumer) add(messageType string, added *handler) {
 func (h *handler) join(added *handler) error {
 	switch {
 	case h.withoutTx != added.withoutTx:
-		return errors.New("only one of them has a transaction: let that one enqueue a job of another type for the other, or add a second consumer")
+		return errors.New("only one of them has a transaction: let that one enqueue a job of another type in Consumer.Outbox, with a key of its own, " +
+			"and handle the job with HandleWithoutTx; see docs/consume/setups.md#an-invoice-a-mail-and-a-webhook and examples/invoices")
 	case h.batches != added.batches:
 		return errors.New("a batch handler cannot share a transaction with a handler of single messages: use HandleBatch for both or neither, or add a second consumer")
 	case h.beginID != added.beginID:

@@ -31,7 +31,8 @@ import (
 //
 // The consumer stores and logs f's error. An error of package net/http has the whole URL, with any secret in it.
 //
-// HandleWithoutTx panics if Config.Revisions is set, or if the type has a handler with a transaction. The settings for
+// HandleWithoutTx panics if Config.Revisions is set, or if the type has a handler with a transaction. In the second
+// case, let that handler enqueue a job with a type and a key of its own, as examples/invoices does. The settings for
 // batches and shared transactions in Config.Handlers do not apply.
 func HandleWithoutTx[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Context, value T) error) {
 	c.beforeStart("HandleWithoutTx")
