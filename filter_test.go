@@ -4,13 +4,17 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"runtime/metrics"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // A filter prints as the flags that select it, with its values quoted.
@@ -172,5 +176,30 @@ func TestHeaderIsFoundAmongMany(t *testing.T) {
 	list, err := o.Parked(t.Context(), outbox.Filter{Headers: map[string]string{"tenant": "acme"}}, 0, 10)
 	if err != nil || len(list) != 2 || list[0].Seq != 4 || list[1].Seq != 5000 {
 		t.Errorf("got %+v, %v; want the messages 4 and 5000", list, err)
+	}
+}
+
+func TestHeaderAmongAMillion(t *testing.T) {
+	level.Long(t, "writes a million messages")
+	o := withDead(t, 1_000_000)
+	exec(t, o, `UPDATE outbox_parked SET created_at = 1, parked_at = 1,
+		headers = json_object('tenant', iif(seq % 100 = 0, 'acme', 'zeta'), 'note', hex(zeroblob(50)))`)
+	// The headers have 130 MB. The collector notes the live heap after each cycle.
+	before := liveHeap()
+	var peak atomic.Int64
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	go func() {
+		for live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}; backoff.Sleep(ctx, time.Millisecond); {
+			metrics.Read(live)
+			peak.Store(max(peak.Load(), int64(live[0].Value.Uint64())))
+		}
+	}()
+	n, err := o.Discard(ctx, outbox.Filter{Headers: map[string]string{"tenant": "acme"}}, 0)
+	if n != 10_000 || err != nil {
+		t.Errorf("discarded %d, %v; want 10000", n, err)
+	}
+	if grown := peak.Load() - before; grown > 32<<20 {
+		t.Errorf("the heap grew by %d MiB", grown>>20)
 	}
 }

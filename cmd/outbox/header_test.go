@@ -114,3 +114,14 @@ func TestAuditTableShortensIDs(t *testing.T) {
 		}
 	}
 }
+
+// One command takes a noisy tenant's ready, shelved and held messages while the relay runs.
+func TestNoisyTenantIsDiscarded(t *testing.T) {
+	s, r := shelveImport(t, func(url string) []string {
+		return strings.Fields("relay --tenant header:tenant --workers 1 --publish-concurrency 1 --publish-timeout 1h --grace 1ms --publish " + url)
+	})
+	defer r.Stop()
+	s.OK(`{"topic":"orders","type":"t","key":"quiet","headers":{"tenant":"zeta"}}`, "enqueue")
+	prints(s, "discard --state unscheduled --header tenant=acme", "200 messages discarded")
+	prints(s, "discard --state any --dry-run", "1 message would be discarded: 1 ready")
+}
