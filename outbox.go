@@ -47,8 +47,8 @@ type Config struct {
 	// next. Messages with a key cannot be delayed. All producers of a table must use the
 	// same setting, and the engine's Store must be a [dialect.Reviser]. Default: false.
 	Revisions bool
-	// Logger receives the warnings of [Outbox.Check], [Outbox.Migrate] and [Outbox.InTx].
-	// Default: [slog.Default].
+	// Logger receives the warnings of [Outbox.Check], [Outbox.Migrate], [Outbox.InTx] and
+	// [Outbox.WaitForDatabase]. Default: [slog.Default].
 	Logger *slog.Logger
 }
 

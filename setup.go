@@ -17,7 +17,23 @@ import (
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/startup"
 )
+
+// WaitForDatabase returns when the database answers. Call it before [Outbox.Migrate] or [Outbox.Check] if the
+// service may start before its database. The tables need not exist.
+//
+// While the database is slow or away, it tries again, and logs a warning to Config.Logger once a minute. It returns
+// any other error at once, such as a wrong password. A wrong host or port looks like an outage. If ctx ends
+// first, it returns the error of the last try.
+func (o *Outbox) WaitForDatabase(ctx context.Context) error {
+	inspect := func(ctx context.Context) error {
+		_, err := o.engine().Store.Inspect(ctx, o.db) // a proxy may answer a ping by itself
+		return err
+	}
+	warn := startup.Warn(ctx, cmp.Or(o.logger, slog.Default()))
+	return o.wrap("wait for the database", startup.Try(ctx, true, o.engine().Dialect, inspect, warn))
+}
 
 // Migrate creates or upgrades the tables and returns the versions it applied. On
 // engines with schemas, it also creates Config.Schema if that is missing. Several

@@ -1,4 +1,4 @@
-// Package startup waits for a database that is slow or away when a relay or receiver starts.
+// Package startup waits for a database that is slow or away when a service, relay or receiver starts.
 package startup
 
 import (

@@ -1,4 +1,4 @@
-// Package waiting tests the built outbox command with --wait-for-database.
+// Package waiting tests the wait for a database: in Go, and in the built command with --wait-for-database.
 package waiting
 
 import (
