@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	code "modernc.org/sqlite/lib"
+	"github.com/outbox-suite/outbox/sqlite/internal/code"
 )
 
 // resultCode returns the extended result code in err, or 0. modernc's driver and its forks have a Code method, and
@@ -28,27 +28,27 @@ var words = []struct {
 	prefix string
 	code   int
 }{
-	{"database is locked", code.SQLITE_BUSY},
-	{"database table is locked", code.SQLITE_LOCKED},
-	{"database schema is locked", code.SQLITE_LOCKED},
-	{"attempt to write a readonly database", code.SQLITE_READONLY},
-	{"database or disk is full", code.SQLITE_FULL},
-	{"unable to open database file", code.SQLITE_CANTOPEN},
-	{"locking protocol", code.SQLITE_PROTOCOL},
-	{"disk I/O error", code.SQLITE_IOERR},
-	{"sqlite3: interrupted", code.SQLITE_INTERRUPT},
-	{"UNIQUE constraint failed", code.SQLITE_CONSTRAINT_UNIQUE},
-	{"sqlite3: constraint failed: UNIQUE", code.SQLITE_CONSTRAINT_UNIQUE},
-	{"sqlite3: constraint failed", code.SQLITE_CONSTRAINT},
-	{"CHECK constraint failed", code.SQLITE_CONSTRAINT},
-	{"NOT NULL constraint failed", code.SQLITE_CONSTRAINT},
-	{"FOREIGN KEY constraint failed", code.SQLITE_CONSTRAINT},
-	{"sqlite3: database schema has changed", code.SQLITE_SCHEMA},
-	{"sqlite3: SQL logic error", code.SQLITE_ERROR},
-	{"no such table: ", code.SQLITE_ERROR},
-	{"no such column: ", code.SQLITE_ERROR},
-	{"cannot start a transaction within a transaction", code.SQLITE_ERROR},
-	{"cannot rollback - no transaction is active", code.SQLITE_ERROR},
+	{"database is locked", code.Busy},
+	{"database table is locked", code.Locked},
+	{"database schema is locked", code.Locked},
+	{"attempt to write a readonly database", code.ReadOnly},
+	{"database or disk is full", code.Full},
+	{"unable to open database file", code.CantOpen},
+	{"locking protocol", code.Protocol},
+	{"disk I/O error", code.IOErr},
+	{"sqlite3: interrupted", code.Interrupt},
+	{"UNIQUE constraint failed", code.ConstraintUnique},
+	{"sqlite3: constraint failed: UNIQUE", code.ConstraintUnique},
+	{"sqlite3: constraint failed", code.Constraint},
+	{"CHECK constraint failed", code.Constraint},
+	{"NOT NULL constraint failed", code.Constraint},
+	{"FOREIGN KEY constraint failed", code.Constraint},
+	{"sqlite3: database schema has changed", code.Schema},
+	{"sqlite3: SQL logic error", code.Error},
+	{"no such table: ", code.Error},
+	{"no such column: ", code.Error},
+	{"cannot start a transaction within a transaction", code.Error},
+	{"cannot rollback - no transaction is active", code.Error},
 }
 
 // findCode returns the code of the first error in err's tree that is a driver's, or 0.
@@ -83,7 +83,7 @@ func codeInWords(err error) int {
 		}
 	}
 	if strings.HasPrefix(text, "table ") && strings.Contains(text, " has no column named ") {
-		return code.SQLITE_ERROR
+		return code.Error
 	}
 	return 0
 }

@@ -8,9 +8,8 @@ import (
 	"fmt"
 	"strings"
 
-	code "modernc.org/sqlite/lib"
-
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/sqlite/internal/code"
 )
 
 // Classify implements [dialect.Dialect]. It follows https://www.sqlite.org/rescode.html and
@@ -19,7 +18,7 @@ func (Dialect) Classify(err error) dialect.Class {
 	switch {
 	case err == nil, errors.Is(err, dialect.ErrConstraint):
 		return dialect.Other
-	case resultCode(err) != code.SQLITE_OK:
+	case resultCode(err) != code.OK:
 		return classify(err)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		// The driver may report this even though the statement took effect.
@@ -33,7 +32,7 @@ func (Dialect) Classify(err error) dialect.Class {
 
 // Misconfigured reports whether err says that the file cannot be opened. A relay or receiver
 // does not wait for that at its start.
-func (Dialect) Misconfigured(err error) bool { return resultCode(err)&0xff == code.SQLITE_CANTOPEN }
+func (Dialect) Misconfigured(err error) bool { return resultCode(err)&0xff == code.CantOpen }
 
 // These remedies are error values, so that hint can check with errors.Is whether it has already added one.
 var (
@@ -46,9 +45,9 @@ var (
 func hint(err error) error {
 	var remedy error
 	switch resultCode(err) & 0xff {
-	case code.SQLITE_CANTOPEN:
+	case code.CantOpen:
 		remedy = errCannotOpen
-	case code.SQLITE_READONLY:
+	case code.ReadOnly:
 		remedy = errReadOnly
 	}
 	if remedy == nil || errors.Is(err, remedy) {
@@ -75,7 +74,7 @@ func (s *store) insertError(err error) error {
 
 // settleError marks a settlement that a constraint or a trigger refused.
 func settleError(err error) error {
-	if resultCode(err)&0xff == code.SQLITE_CONSTRAINT {
+	if resultCode(err)&0xff == code.Constraint {
 		return fmt.Errorf("%w: %w", dialect.ErrConstraint, err)
 	}
 	return hint(err)
@@ -83,20 +82,20 @@ func settleError(err error) error {
 
 func classify(err error) dialect.Class {
 	switch resultCode(err) {
-	case code.SQLITE_CONSTRAINT_UNIQUE, code.SQLITE_CONSTRAINT_PRIMARYKEY, code.SQLITE_CONSTRAINT_ROWID:
+	case code.ConstraintUnique, code.ConstraintPrimaryKey, code.ConstraintRowID:
 		return dialect.Duplicate
 	}
 	switch resultCode(err) & 0xff { // the primary code
-	case code.SQLITE_BUSY, code.SQLITE_LOCKED:
+	case code.Busy, code.Locked:
 		return dialect.Conflict
-	case code.SQLITE_READONLY:
+	case code.ReadOnly:
 		return dialect.ReadOnly
-	case code.SQLITE_FULL, code.SQLITE_NOMEM, code.SQLITE_CANTOPEN, code.SQLITE_PROTOCOL:
+	case code.Full, code.NoMem, code.CantOpen, code.Protocol:
 		return dialect.Transient
-	case code.SQLITE_INTERRUPT, code.SQLITE_IOERR:
+	case code.Interrupt, code.IOErr:
 		// After a failed sync, the commit may or may not be on disk.
 		return dialect.OutcomeUnknown
-	case code.SQLITE_ERROR, code.SQLITE_SCHEMA:
+	case code.Error, code.Schema:
 		// SQLite has no separate code for a missing object. It reports SQLITE_SCHEMA if the schema
 		// changes meanwhile.
 		for _, missing := range []string{"no such table: ", "no such column: ", " has no column named "} {

@@ -7,13 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"modernc.org/sqlite"
-
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/sqlite/internal/drivername"
 )
-
-func init() { drivername.Restore() } //nolint:gochecknoinits // it must follow the driver's init
 
 // Open opens the database file at path, creating it on first use, with these settings:
 //   - WAL mode, so that readers and the writer do not block each other;
@@ -40,12 +35,13 @@ func init() { drivername.Restore() } //nolint:gochecknoinits // it must follow t
 // there, use of the pool inside an open transaction waits forever.
 //
 // Open does not connect. The pool it returns is safe for concurrent use.
+// In a program built with the tag outbox_nomodernc, Open returns an error.
 func Open(path string) (*sql.DB, error) {
 	src, err := resolve(path)
 	if err != nil {
 		return nil, err
 	}
-	base, err := sqlite.NewConnector(src.dsn())
+	base, err := newConnector(src.dsn())
 	if err != nil {
 		return nil, fmt.Errorf("sqlite: open %q: %w", src.path, err)
 	}

@@ -4,13 +4,10 @@ import (
 	"context"
 	"database/sql"
 
-	"modernc.org/sqlite"
-	code "modernc.org/sqlite/lib"
-
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/sqlite/internal/astx"
+	"github.com/outbox-suite/outbox/sqlite/internal/code"
 )
 
 // read runs f on one snapshot, without a lock. In a shared cache, read_uncommitted would show
@@ -50,7 +47,7 @@ func snapshot(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) erro
 	}
 	lasting := context.WithoutCancel(ctx) // an interrupt could leave the transaction open
 	_, err = conn.ExecContext(lasting, "BEGIN DEFERRED")
-	if resultCode(err) == code.SQLITE_ERROR { // a wrapper for tests may keep everything in one transaction
+	if resultCode(err) == code.Error { // a wrapper for tests may keep everything in one transaction
 		return readOnly(lasting, conn, f)
 	}
 	defer rollbackOn(ctx, conn)
@@ -58,15 +55,6 @@ func snapshot(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) erro
 		return err
 	}
 	return astx.Run(ctx, conn, f)
-}
-
-// isModernc reports whether conn is known to come from modernc's driver.
-func isModernc(conn *sql.Conn) (is bool) {
-	_ = conn.Raw(func(raw any) error {
-		_, is = pool.ConnAs[sqlite.DBStatus](raw)
-		return nil
-	})
-	return is
 }
 
 // readOnly runs f in the driver's own read-only transaction.

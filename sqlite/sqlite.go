@@ -44,6 +44,9 @@
 // the program also has glebarez's driver, that driver keeps the name. If you call
 // [database/sql.Register] yourself, choose another name.
 //
+// The build tag outbox_nomodernc leaves modernc.org/sqlite out, for example to build for MIPS. The
+// package then registers no driver, and [Open] fails. So does outboxtest.New, which calls it.
+//
 // # Enqueue in plain SQL
 //
 // A program in any language may insert a message in its own transaction:

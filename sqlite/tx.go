@@ -7,11 +7,10 @@ import (
 	"strconv"
 	"time"
 
-	code "modernc.org/sqlite/lib"
-
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/sqlite/internal/code"
 )
 
 // lock waits for the store's earlier write transactions. unlock admits the next.
@@ -58,7 +57,7 @@ func (s *store) transaction(ctx context.Context, db dialect.DB, f func(tx *sql.T
 		return err
 	}
 	err = tx.Commit()
-	if conn != nil && resultCode(err) != code.SQLITE_OK {
+	if conn != nil && resultCode(err) != code.OK {
 		rollbackOn(ctx, conn) // glebarez's driver keeps the transaction and its lock
 	}
 	return ended(ctx, err)
@@ -136,14 +135,14 @@ func rollback(tx *sql.Tx) { _ = tx.Rollback() }
 // rollbackOn ends a transaction that database/sql does not know of, if there is one.
 func rollbackOn(ctx context.Context, conn *sql.Conn) {
 	_, err := conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
-	if err != nil && resultCode(err) != code.SQLITE_ERROR { // that code means that there is none
+	if err != nil && resultCode(err) != code.Error { // that code means that there is none
 		pool.Discard(conn) // its open transaction would fail the application's
 	}
 }
 
 // ended reports ctx's error if ctx ended the transaction or a statement. ncruces's driver only says "interrupted".
 func ended(ctx context.Context, err error) error {
-	if ctx.Err() != nil && (errors.Is(err, sql.ErrTxDone) || resultCode(err) == code.SQLITE_INTERRUPT) {
+	if ctx.Err() != nil && (errors.Is(err, sql.ErrTxDone) || resultCode(err) == code.Interrupt) {
 		return ctx.Err()
 	}
 	return err
