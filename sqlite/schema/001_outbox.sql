@@ -8,6 +8,11 @@
 -- All tables are STRICT: a value of the wrong type is refused instead of kept.
 -- The payload is the last column, so that reading the others of a row never
 -- walks through the pages of a large one.
+--
+-- SQLite stores the text of each CREATE TABLE, and programs parse it. The outbox reads the
+-- number of lanes from the first table's check. xorm panics unless a word follows DEFAULT, so
+-- an expression has the comment "now" before it. There the keyword is in lower case, which
+-- xorm skips, in case a migration tool strips comments. Put no other comment in a statement.
 
 -- Messages that are ready to go, and nothing else. Producers insert rows and relays delete
 -- them. Relays also insert delayed messages that are due, and operators replay and discard.
@@ -23,10 +28,10 @@ CREATE TABLE {ready} (
     type         TEXT    NOT NULL,
     content_type TEXT    NOT NULL DEFAULT 'application/json',
     headers      TEXT    NOT NULL DEFAULT '{}',
-    created_at   INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    created_at   INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     revision     INTEGER,
     replay       INTEGER NOT NULL DEFAULT 0,
-    ready_at     INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    ready_at     INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     payload      BLOB,
     CONSTRAINT {name:ready_id_has_sixteen_bytes} CHECK (length(id) = 16),
     CONSTRAINT {name:ready_lane_exists} CHECK (lane BETWEEN 0 AND {lanes} - 1),
@@ -55,7 +60,7 @@ CREATE TABLE {parked} (
     type         TEXT    NOT NULL,
     content_type TEXT    NOT NULL DEFAULT 'application/json',
     headers      TEXT    NOT NULL DEFAULT '{}',
-    created_at   INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    created_at   INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     revision     INTEGER,
     replay       INTEGER NOT NULL DEFAULT 0,
     state        TEXT    NOT NULL DEFAULT 'scheduled',
@@ -63,7 +68,7 @@ CREATE TABLE {parked} (
     attempts     INTEGER NOT NULL DEFAULT 0,
     available_at INTEGER,
     reason       TEXT,
-    parked_at    INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    parked_at    INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     payload      BLOB,
     CONSTRAINT {name:parked_id_has_sixteen_bytes} CHECK (length(id) = 16),
     CONSTRAINT {name:parked_lane_exists} CHECK (lane BETWEEN 0 AND {lanes} - 1),
@@ -111,7 +116,7 @@ CREATE TABLE {done} (
     attempts     INTEGER NOT NULL,
     outcome      TEXT    NOT NULL CHECK (outcome IN ('published', 'discarded')),
     reason       TEXT,
-    done_at      INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    done_at      INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     payload      BLOB
 ) STRICT;
 
@@ -139,7 +144,7 @@ SELECT n FROM numbers;
 CREATE TABLE {inbox} (
     consumer    TEXT    NOT NULL,
     message_id  TEXT    NOT NULL,
-    recorded_at INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    recorded_at INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     PRIMARY KEY (consumer, message_id)
 ) STRICT, WITHOUT ROWID;
 

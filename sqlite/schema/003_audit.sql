@@ -3,20 +3,19 @@
 -- The outbox never changes or deletes these rows, so delete old ones yourself. Run it in one
 -- transaction.
 
--- An action has two rows with one id: that it begins, and how it ended.
+-- An action has two rows with one id: that it begins, and how it ended. ended is 1 in the
+-- second row. selection says which messages were meant, and why is the reason that was given.
+-- In the second row, changed counts the changed messages, and failure says what ended the
+-- action early.
 CREATE TABLE {audit} (
     pos        INTEGER PRIMARY KEY AUTOINCREMENT,
-    written_at INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    written_at INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     id         BLOB    NOT NULL,
-    -- 1: the second row.
     ended      INTEGER NOT NULL,
     who        TEXT    NOT NULL,
     action     TEXT    NOT NULL,
-    -- Which messages were meant.
     selection  TEXT    NOT NULL,
-    -- The reason that was given.
     why        TEXT    NOT NULL,
-    -- How many messages were changed, and what ended the action early; of the second row.
     changed    INTEGER,
     failure    TEXT,
     CONSTRAINT {name:audit_ends} CHECK (ended = 0 AND changed IS NULL OR ended = 1 AND changed IS NOT NULL)

@@ -10,6 +10,11 @@
 -- All tables are STRICT: a value of the wrong type is refused instead of kept.
 -- The payload is the last column, so that reading the others of a row never
 -- walks through the pages of a large one.
+--
+-- SQLite stores the text of each CREATE TABLE, and programs parse it. The outbox reads the
+-- number of lanes from the first table's check. xorm panics unless a word follows DEFAULT, so
+-- an expression has the comment "now" before it. There the keyword is in lower case, which
+-- xorm skips, in case a migration tool strips comments. Put no other comment in a statement.
 
 -- Messages that are ready to go, and nothing else. Producers insert rows and relays delete
 -- them. Relays also insert delayed messages that are due, and operators replay and discard.
@@ -25,10 +30,10 @@ CREATE TABLE "order ""x""" (
     type         TEXT    NOT NULL,
     content_type TEXT    NOT NULL DEFAULT 'application/json',
     headers      TEXT    NOT NULL DEFAULT '{}',
-    created_at   INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    created_at   INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     revision     INTEGER,
     replay       INTEGER NOT NULL DEFAULT 0,
-    ready_at     INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    ready_at     INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     payload      BLOB,
     CONSTRAINT "order ""x""_ready_id_has_sixteen_bytes" CHECK (length(id) = 16),
     CONSTRAINT "order ""x""_ready_lane_exists" CHECK (lane BETWEEN 0 AND 11 - 1),
@@ -57,7 +62,7 @@ CREATE TABLE "order ""x""_parked" (
     type         TEXT    NOT NULL,
     content_type TEXT    NOT NULL DEFAULT 'application/json',
     headers      TEXT    NOT NULL DEFAULT '{}',
-    created_at   INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    created_at   INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     revision     INTEGER,
     replay       INTEGER NOT NULL DEFAULT 0,
     state        TEXT    NOT NULL DEFAULT 'scheduled',
@@ -65,7 +70,7 @@ CREATE TABLE "order ""x""_parked" (
     attempts     INTEGER NOT NULL DEFAULT 0,
     available_at INTEGER,
     reason       TEXT,
-    parked_at    INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    parked_at    INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     payload      BLOB,
     CONSTRAINT "order ""x""_parked_id_has_sixteen_bytes" CHECK (length(id) = 16),
     CONSTRAINT "order ""x""_parked_lane_exists" CHECK (lane BETWEEN 0 AND 11 - 1),
@@ -113,7 +118,7 @@ CREATE TABLE "order ""x""_done" (
     attempts     INTEGER NOT NULL,
     outcome      TEXT    NOT NULL CHECK (outcome IN ('published', 'discarded')),
     reason       TEXT,
-    done_at      INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    done_at      INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     payload      BLOB
 ) STRICT;
 
@@ -141,7 +146,7 @@ SELECT n FROM numbers;
 CREATE TABLE "order ""x""_inbox" (
     consumer    TEXT    NOT NULL,
     message_id  TEXT    NOT NULL,
-    recorded_at INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    recorded_at INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     PRIMARY KEY (consumer, message_id)
 ) STRICT, WITHOUT ROWID;
 
@@ -194,20 +199,19 @@ UPDATE "order ""x""_meta" SET version = 2;
 -- The outbox never changes or deletes these rows, so delete old ones yourself. Run it in one
 -- transaction.
 
--- An action has two rows with one id: that it begins, and how it ended.
+-- An action has two rows with one id: that it begins, and how it ended. ended is 1 in the
+-- second row. selection says which messages were meant, and why is the reason that was given.
+-- In the second row, changed counts the changed messages, and failure says what ended the
+-- action early.
 CREATE TABLE "order ""x""_audit" (
     pos        INTEGER PRIMARY KEY AUTOINCREMENT,
-    written_at INTEGER NOT NULL DEFAULT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
+    written_at INTEGER NOT NULL default /* now */ (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000),
     id         BLOB    NOT NULL,
-    -- 1: the second row.
     ended      INTEGER NOT NULL,
     who        TEXT    NOT NULL,
     action     TEXT    NOT NULL,
-    -- Which messages were meant.
     selection  TEXT    NOT NULL,
-    -- The reason that was given.
     why        TEXT    NOT NULL,
-    -- How many messages were changed, and what ended the action early; of the second row.
     changed    INTEGER,
     failure    TEXT,
     CONSTRAINT "order ""x""_audit_ends" CHECK (ended = 0 AND changed IS NULL OR ended = 1 AND changed IS NOT NULL)

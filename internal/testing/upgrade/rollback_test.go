@@ -47,6 +47,7 @@ func TestRollback(t *testing.T) {
 				}
 				e.rollback(t, server, path, release.Schema)
 			})
+			t.Run("new file", func(t *testing.T) { testNewFile(t, path, release.AtLeast("0.2.0")) })
 			if release.Schema > 3 { // the first release cannot move
 				t.Run("move", func(t *testing.T) { engines[len(engines)-1].finishMove(t, path) })
 			}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -132,6 +133,9 @@ func (e engine) cataloged(t *testing.T, db *sql.DB) (all []string) {
 		for rows.Next() {
 			var line string
 			must(t, rows.Scan(&line))
+			if e.name == "sqlite" {
+				line = sameSpelling(line)
+			}
 			all = append(all, line)
 		}
 		if err := errors.Join(rows.Err(), rows.Close()); err != nil { //nolint:sqlclosecheck // in a loop
@@ -139,6 +143,14 @@ func (e engine) cataloged(t *testing.T, db *sql.DB) (all []string) {
 		}
 	}
 	return all
+}
+
+// spelling matches comments and white space. SQLite stores both.
+var spelling = regexp.MustCompile(`(\s|--.*|/\* now \*/)+`)
+
+// sameSpelling removes the differences between the text that SQLite has stored for releases up to 0.7.0 and for later ones.
+func sameSpelling(definition string) string {
+	return strings.ReplaceAll(spelling.ReplaceAllString(definition, " "), " default (", " DEFAULT (")
 }
 
 // hasSchema checks that a database has exactly these objects.
