@@ -33,7 +33,10 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 		err := s.write(ctx, db, func(tx *sql.Tx) error {
 			if in.Schema != "" && !single(db) && deferred(ctx, tx) {
 				in.Warnf("the pool begins deferred transactions, so one that reads before it writes " +
-					"fails with SQLITE_BUSY whenever a relay writes: add _txlock=immediate to the DSN")
+					"fails with SQLITE_BUSY whenever a relay writes: add _txlock=immediate to the DSN, " +
+					"which can make transactions that only read take the write lock too; " +
+					"or make a write the first statement of each transaction that writes, and then ignore this warning " +
+					"(see docs/produce/pools.md)")
 			}
 			if _, err := tx.ExecContext(ctx, s.sql.probeWrite); err != nil {
 				return err

@@ -51,6 +51,14 @@ func TestInspectWarnsOfDeferredTransactions(t *testing.T) {
 	}
 }
 
+func TestWarningNamesCostAndAlternative(t *testing.T) {
+	f := fresh(t, 1)
+	f.DB = openDSN(t, f.DSN+"?"+patient)
+	warnings := f.Inspect().Warnings
+	f.findings(warnings, "transactions that only read take the write lock")
+	f.findings(warnings, "or make a write the first statement of each transaction that writes, and then ignore this warning")
+}
+
 func TestOneConnectionMayDefer(t *testing.T) {
 	f := fresh(t, 1)
 	f.DB = openDSN(t, f.DSN+"?"+patient)
