@@ -8,6 +8,7 @@ import (
 	"github.com/jmoiron/sqlx"
 	"github.com/uptrace/bun"
 	"gorm.io/gorm"
+	"xorm.io/xorm"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
@@ -62,6 +63,13 @@ func HandleWithEnt(c *consumer.Consumer, box *outbox.Outbox, client *ent.Client)
 	}
 	consumer.HandleWith(c, begin, Requested, func(ctx context.Context, tx *ent.Tx, _ Order) error {
 		return PlaceWithEnt(ctx, box, tx)
+	})
+}
+
+// HandleWithXorm gives the handler the session.
+func HandleWithXorm(c *consumer.Consumer, box *outbox.Outbox, engine *xorm.Engine) {
+	consumer.HandleWith(c, BeginXorm(engine), Requested, func(ctx context.Context, tx XormTx, o Order) error {
+		return PlaceWithXorm(ctx, box, tx.Session, o.ID)
 	})
 }
 

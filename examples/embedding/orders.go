@@ -15,8 +15,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jmoiron/sqlx"
+	upper "github.com/upper/db/v4"
 	"github.com/uptrace/bun"
+	zerosqlx "github.com/zeromicro/go-zero/core/stores/sqlx"
 	"gorm.io/gorm"
+	"xorm.io/xorm"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/postgres"
@@ -73,6 +76,44 @@ func PlaceWithEnt(ctx context.Context, box *outbox.Outbox, tx *ent.Tx) error {
 		return err
 	}
 	_, err = box.Enqueue(ctx, tx, placed(int64(order.ID)))
+	return err
+}
+
+// PlaceWithXorm passes the session's *sql.Tx. Commit through the session, which then runs its hooks.
+func PlaceWithXorm(ctx context.Context, box *outbox.Outbox, session *xorm.Session, id int64) error {
+	if !session.IsInTx() {
+		return errors.New("not in a transaction: call session.Begin")
+	}
+	if _, err := session.Table("orders").Insert(map[string]any{"id": id}); err != nil {
+		return err
+	}
+	_, err := box.Enqueue(ctx, session.Tx().Tx, placed(id))
+	return err
+}
+
+// PlaceWithGoZero takes the session that TransactCtx passes.
+func PlaceWithGoZero(ctx context.Context, box *outbox.Outbox, session zerosqlx.Session, id int64) error {
+	tx, ok := session.(outbox.Tx)
+	if !ok {
+		return errors.New("not in a transaction: use TransactCtx")
+	}
+	if _, err := session.ExecCtx(ctx, `INSERT INTO orders (id) VALUES (?)`, id); err != nil {
+		return err
+	}
+	_, err := box.Enqueue(ctx, tx, placed(id))
+	return err
+}
+
+// PlaceWithUpper takes the session that TxContext passes.
+func PlaceWithUpper(ctx context.Context, box *outbox.Outbox, session upper.Session, id int64) error {
+	tx, ok := session.Driver().(*sql.Tx)
+	if !ok {
+		return errors.New("not in a transaction: use TxContext")
+	}
+	if _, err := session.SQL().InsertInto("orders").Columns("id").Values(id).ExecContext(ctx); err != nil {
+		return err
+	}
+	_, err := box.Enqueue(ctx, tx, placed(id))
 	return err
 }
 

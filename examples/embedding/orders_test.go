@@ -13,13 +13,19 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/jmoiron/sqlx"
 	_ "github.com/lib/pq"
+	upper "github.com/upper/db/v4"
+	uppermysql "github.com/upper/db/v4/adapter/mysql"
+	upperpostgres "github.com/upper/db/v4/adapter/postgresql"
 	"github.com/uptrace/bun"
 	"github.com/uptrace/bun/dialect/mysqldialect"
 	"github.com/uptrace/bun/dialect/pgdialect"
 	"github.com/uptrace/bun/driver/pgdriver"
+	"github.com/zeromicro/go-zero/core/logx"
+	zerosqlx "github.com/zeromicro/go-zero/core/stores/sqlx"
 	gormmysql "gorm.io/driver/mysql"
 	gormpostgres "gorm.io/driver/postgres"
 	"gorm.io/gorm"
+	"xorm.io/xorm"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
@@ -105,6 +111,62 @@ func TestEnt(t *testing.T) {
 			return finish(tx, PlaceWithEnt(ctx, box, tx), then(tx))
 		})
 		verifyHandler(t, box, func(c *consumer.Consumer) { HandleWithEnt(c, box, client) })
+	})
+}
+
+func TestXorm(t *testing.T) {
+	test := func(t *testing.T, d database) {
+		engine := d.xorm(t)
+		box := d.outbox(t, engine.DB().DB)
+		if PlaceWithXorm(t.Context(), box, engine.NewSession(), 1) == nil {
+			t.Error("PlaceWithXorm succeeded outside a transaction, want an error")
+		}
+		verify(t, box, func(ctx context.Context, then more) error {
+			_, err := engine.Transaction(func(session *xorm.Session) (any, error) {
+				return nil, errors.Join(PlaceWithXorm(ctx, box, session, 1), then(session.Tx().Tx))
+			})
+			return err
+		})
+		verifyHandler(t, box, func(c *consumer.Consumer) { HandleWithXorm(c, box, engine) })
+	}
+	onBoth(t, test)
+	t.Run("sqlite", func(t *testing.T) { test(t, onSQLite(t)) })
+}
+
+func TestGoZero(t *testing.T) {
+	logx.Disable()
+	d := onMySQL(t)
+	conn := zerosqlx.NewSqlConnFromDB(d.open(t))
+	pool, err := conn.RawDB()
+	check(t, err)
+	box := d.outbox(t, pool)
+	if PlaceWithGoZero(t.Context(), box, conn, 1) == nil {
+		t.Error("PlaceWithGoZero succeeded outside a transaction, want an error")
+	}
+	verify(t, box, func(ctx context.Context, then more) error {
+		return conn.TransactCtx(ctx, func(ctx context.Context, session zerosqlx.Session) error {
+			return errors.Join(PlaceWithGoZero(ctx, box, session, 1), then(session.(outbox.Tx)))
+		})
+	})
+}
+
+func TestUpper(t *testing.T) {
+	onBoth(t, func(t *testing.T, d database) {
+		wrap := upperpostgres.New
+		if d.isMySQL() {
+			wrap = uppermysql.New
+		}
+		db, err := wrap(d.open(t))
+		check(t, err)
+		box := d.outbox(t, db.Driver().(*sql.DB))
+		if PlaceWithUpper(t.Context(), box, db, 1) == nil {
+			t.Error("PlaceWithUpper succeeded outside a transaction, want an error")
+		}
+		verify(t, box, func(ctx context.Context, then more) error {
+			return db.TxContext(ctx, func(session upper.Session) error {
+				return errors.Join(PlaceWithUpper(ctx, box, session, 1), then(session.Driver().(*sql.Tx)))
+			}, nil)
+		})
 	})
 }
 

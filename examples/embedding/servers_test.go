@@ -5,16 +5,19 @@ import (
 	"database/sql"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	mysqldriver "github.com/go-sql-driver/mysql"
+	"xorm.io/xorm"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/postgres"
+	"github.com/outbox-suite/outbox/sqlite"
 )
 
 // database is an empty database, with the driver and DSN that an application would use.
@@ -32,6 +35,13 @@ func (d database) open(t *testing.T) *sql.DB {
 	check(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 	return db
+}
+
+func (d database) xorm(t *testing.T) *xorm.Engine {
+	engine, err := xorm.NewEngine(d.driver, d.dsn)
+	check(t, err)
+	t.Cleanup(func() { _ = engine.Close() })
+	return engine
 }
 
 // outbox returns an outbox on db, with its tables and the table orders.
@@ -62,6 +72,13 @@ func onMySQL(t *testing.T) database {
 	cfg.Net, cfg.Addr, cfg.DBName, cfg.User, cfg.ParseTime = "tcp", u.Host, u.Path, u.User.Username(), true
 	cfg.Passwd, _ = u.User.Password()
 	return database{mysql.New(), "mysql", cfg.FormatDSN(), u.String()}
+}
+
+// onSQLite uses glebarez's driver, which has the name "sqlite" in this binary.
+func onSQLite(t *testing.T) database {
+	path := filepath.Join(t.TempDir(), "shop.db")
+	const options = "?_pragma=busy_timeout(60000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_txlock=immediate"
+	return database{sqlite.New(), "sqlite", path + options, "sqlite:" + path}
 }
 
 // create makes a database that lives as long as the test, and returns its URL.
