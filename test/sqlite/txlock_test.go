@@ -93,12 +93,16 @@ func TestDeferredTransactionsThatWriteFirst(t *testing.T) {
 
 func TestWhoTakesTheWriteLock(t *testing.T) {
 	plain := func(ctx context.Context, db *sql.DB) (*sql.Tx, error) { return db.BeginTx(ctx, nil) }
+	readOnly := func(ctx context.Context, db *sql.DB) (*sql.Tx, error) {
+		return db.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
+	}
 	for name, c := range map[string]struct {
 		txlock string
 		begin  func(context.Context, *sql.DB) (*sql.Tx, error)
 		locks  bool
 	}{
 		"an immediate reader": {"immediate", plain, true},
+		"a read-only reader":  {"immediate", readOnly, false},
 		"a deferred reader":   {"deferred", plain, false},
 		"beginWrite":          {"deferred", beginWrite, true},
 	} {
