@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"runtime/metrics"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -173,7 +174,7 @@ func TestHeaderIsFoundAmongMany(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list, err := o.Parked(t.Context(), outbox.Filter{Headers: map[string]string{"tenant": "acme"}}, 0, 10)
+	list, err := o.Parked(t.Context(), ofTenant("acme"), 0, 10)
 	if err != nil || len(list) != 2 || list[0].Seq != 4 || list[1].Seq != 5000 {
 		t.Errorf("got %+v, %v; want the messages 4 and 5000", list, err)
 	}
@@ -195,11 +196,44 @@ func TestHeaderAmongAMillion(t *testing.T) {
 			peak.Store(max(peak.Load(), int64(live[0].Value.Uint64())))
 		}
 	}()
-	n, err := o.Discard(ctx, outbox.Filter{Headers: map[string]string{"tenant": "acme"}}, 0)
+	n, err := o.Discard(ctx, ofTenant("acme"), 0)
 	if n != 10_000 || err != nil {
 		t.Errorf("discarded %d, %v; want 10000", n, err)
 	}
 	if grown := peak.Load() - before; grown > 32<<20 {
 		t.Errorf("the heap grew by %d MiB", grown>>20)
+	}
+}
+
+func ofTenant(name string) outbox.Filter {
+	return outbox.Filter{Headers: map[string]string{"tenant": name}}
+}
+
+func TestPositionBelongsToItsHeaders(t *testing.T) {
+	o := withPublished(t, 1)
+	opts := outbox.ReplayOptions{DryRun: true}
+	opts.Progress = func(_ int, position string) { opts.Resume = position }
+	for _, tenant := range []string{"acme", "acme", "zeta"} {
+		_, err := o.ReplayWith(t.Context(), ofTenant(tenant), opts)
+		if refused := errors.Is(err, outbox.ErrInvalid); refused != (tenant == "zeta") {
+			t.Errorf("the replay of %s at acme's position: %v", tenant, err)
+		}
+	}
+}
+
+func TestAuditMasksHeaders(t *testing.T) {
+	o := withDead(t, 1)
+	operator, err := o.As("ann", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, change := range []func(context.Context, outbox.Filter, int) (int, error){operator.Requeue, operator.Discard, operator.Replay} {
+		if _, err := change(t.Context(), ofTenant("acme"), 0); err != nil {
+			t.Fatal(err)
+		}
+		log, err := o.Audit(t.Context(), 0, 1)
+		if err != nil || !strings.HasPrefix(log[0].Selection, "--header tenant=(not recorded)") {
+			t.Errorf("the audit log has %+v, %v", log, err)
+		}
 	}
 }
