@@ -3,6 +3,7 @@ package embedding
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"slices"
 	"testing"
 
@@ -57,12 +58,19 @@ func (o *hookedOrder) AfterInsert() { o.hook() }
 func TestXormHooks(t *testing.T) {
 	d := onSQLite(t)
 	engine := d.xorm(t)
-	verifyHook(t, d.outbox(t, engine.DB().DB), func(c *consumer.Consumer, hook func()) {
-		consumer.HandleWith(c, BeginXorm(engine), Requested, func(_ context.Context, tx XormTx, o Order) error {
-			_, err := tx.Session.Table("orders").Insert(&hookedOrder{o.ID, hook})
+	box := d.outbox(t, engine.DB().DB)
+	verifyHook(t, box, func(c *consumer.Consumer, hook func()) {
+		consumer.HandleWith(c, BeginXorm(engine), Requested, func(ctx context.Context, tx XormTx, o Order) error {
+			if _, err := tx.Session.Table("orders").Insert(&hookedOrder{o.ID, hook}); err != nil {
+				return err
+			}
+			_, err := box.Enqueue(ctx, tx, placed(o.ID))
 			return err
 		})
 	})
+	if got := len(drain(t, box)); got != 2 {
+		t.Errorf("got %d follow-up events, want 2", got)
+	}
 }
 
 // xorm's Commit returns nil after a rollback. The message must not count as handled then.
@@ -70,12 +78,16 @@ func TestXormHandlerRollsBack(t *testing.T) {
 	test := func(t *testing.T, d database) {
 		engine := d.xorm(t)
 		c := outboxtest.NewConsumer(t, d.outbox(t, engine.DB().DB), consumer.Config{Name: "shop"})
-		begin := BeginXorm(engine)
-		consumer.HandleWith(c, begin, Requested, func(_ context.Context, tx XormTx, _ Order) error {
+		var ended XormTx
+		consumer.HandleWith(c, BeginXorm(engine), Requested, func(_ context.Context, tx XormTx, _ Order) error {
+			ended = tx
 			return tx.Session.Rollback()
 		})
 		if request(t, c, 1) == nil {
 			t.Error("the message counts as handled, want an error")
+		}
+		if err := ended.Commit(); !errors.Is(err, sql.ErrTxDone) {
+			t.Errorf("Commit returned %v after the rollback, want sql.ErrTxDone", err)
 		}
 	}
 	onBoth(t, test)
