@@ -3,6 +3,7 @@ package ui
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -13,7 +14,6 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // action is something an operator can do to messages, or to a scope.
@@ -194,7 +194,7 @@ func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Va
 		delete(data.States, outbox.Published)
 		data.States[p.doneWord(r.Context())] = n
 	}
-	data.Notes = p.notesOf(selection)
+	data.Notes = selection.Notes()
 	data.Hints = p.hints(data, s)
 	data.LeavesReady = data.Name == outbox.ActionDiscard && s.Has(outbox.Shelved) && !s.Has(outbox.Ready)
 	data.Command = p.command(data.Name, flags, data.Count)
@@ -212,29 +212,21 @@ func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Va
 func origin(action string, s search) string {
 	switch {
 	case actions[action].ofDone:
-		return action
+		q := maps.Clone(s.fields)
+		q.Set("limit", s.Limit())
+		return action + "?" + q.Encode()
 	case s.Has(outbox.Ready): // the list of parked messages has no such state
 		return "find?" + url.Values{"id": s.fields["id"]}.Encode()
 	}
 	return "parked?" + s.fields.Encode()
 }
 
-// address returns the flags that lead a command to this outbox. They rely on OUTBOX_DSN, or in a shop on
-// OUTBOX_CONFIG.
-func (p *Page) address() string {
-	if p.shop != "" {
-		return " --outbox " + shell.Quote(p.name)
-	}
-	return p.flags()
-}
-
 // command returns the equivalent command line.
 func (p *Page) command(name, flags string, limit int) string {
-	text := "outbox " + name + p.address() + " " + flags
 	if limit > 0 {
-		text += " --limit " + strconv.Itoa(limit)
+		flags += " --limit " + strconv.Itoa(limit)
 	}
-	return shell.Visible(text)
+	return commandLine(p.place, name, flags)
 }
 
 // maxForm limits the size of a form, which holds a percent-encoded reason and the name of a pending action.
@@ -307,7 +299,7 @@ func (p *Page) actOnSelection(w http.ResponseWriter, r *http.Request, operator *
 
 // showResult leads to the audit, with the notes that are new since the confirmation. The order has changed n messages.
 func (p *Page) showResult(w http.ResponseWriter, r *http.Request, o *order, n int) {
-	notes := slices.DeleteFunc(p.notesOf(o.selection), func(note string) bool { return slices.Contains(o.shown.Notes, note) })
+	notes := slices.DeleteFunc(o.selection.Notes(), func(note string) bool { return slices.Contains(o.shown.Notes, note) })
 	if n < o.shown.Count {
 		notes = append(notes, o.shown.past+" "+grouped(int64(n))+" of "+plural(o.shown.Count, "message")+": the rest had changed since the count")
 	}

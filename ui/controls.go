@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -64,7 +63,7 @@ type controlsData struct {
 
 // controlsOf prepares c for a template.
 func (p *Page) controlsOf(c statusreport.Controls) controlsData {
-	d := controlsData{Rows: controlRows(c.List), Warnings: shell.AddressAll(c.Warnings(), p.flags())}
+	d := controlsData{Rows: controlRows(c.List), Warnings: c.Warnings()}
 	if len(c.Pending) > 0 {
 		d.Pending = statusreport.Relays(c.Pending)
 	}

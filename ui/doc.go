@@ -11,7 +11,7 @@
 // The page shows message counts by state, the age of the oldest waiting
 // message, pauses, paces and longest ages, lanes with their owners and leases, charts of the last
 // hour, parked messages with their reasons, single messages in full, and the audit. Only a search
-// by key reads all done messages, so the rest stays fast with millions of them.
+// by key or by header may read all messages, so the rest stays fast with millions of them.
 // Counts stop at [CountLimit]. The oldest age comes from the first messages of each state, so it may be
 // too low. The groups by reason cover the newest 1,000 parked messages. A search gives up after a minute,
 // and shows a key's latest 200 messages. With an engine from another module, the page has no list of
@@ -25,7 +25,7 @@
 //
 // # Many outboxes
 //
-// [NewShop] returns a page that lists many outboxes, worst first, and finds an id or a key in
+// [NewShop] returns a page that lists many outboxes, worst first, with the number of relays of each. It finds an id or a key in
 // all of them. Each name leads to that outbox's own page. With over 50 outboxes, a search shows a
 // key's latest 20 messages in each. The page reads the databases only while somebody looks. So its
 // charts cover only that time, and an open tab keeps sleeping databases awake.
@@ -57,6 +57,7 @@ package ui
 //	act.go, pending.go      actions, and their confirmation
 //	notes.go                a confirmation's notes, and the links that go with them
 //	change.go, edit.go      the forms that change a control or a payload
+//	commands.go             the commands that a page suggests
 //	text.go                 how ages, counts and payloads are shown
 //	shop*.go                the page of many outboxes
 //	pages/, assets/         the templates, and the files that they load

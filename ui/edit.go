@@ -13,7 +13,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // maxEditForm limits the size of the form. A browser sends a line break as six bytes.
@@ -68,8 +67,12 @@ func withLineEnds(text string, old []byte) string {
 	return strings.NewReplacer("\r\n", end, "\r", end, "\n", end).Replace(text)
 }
 
+func editFlags(id uuid.UUID) string {
+	return "--id " + id.String() + " --payload-file FILE --reason WHY"
+}
+
 func (p *Page) editCommand(id uuid.UUID) string {
-	return p.command(outbox.ActionEdit, "--id "+id.String()+" --payload-file FILE --reason WHY", 0)
+	return p.command(outbox.ActionEdit, editFlags(id), 0)
 }
 
 var (
@@ -90,7 +93,7 @@ func (p *Page) toEdit(r *http.Request) (outbox.Parked, error) {
 	case outbox.IsErased(m.Headers):
 		return m, failure{http.StatusConflict, "This message was erased", "You can only discard it."}
 	case !editable(m.Payload):
-		return m, failure{http.StatusConflict, "A form would damage this payload", "Use " + p.editCommand(m.ID) + "."}
+		return m, failure{http.StatusConflict, "A form would damage this payload", "Use `outbox edit " + editFlags(m.ID) + "`."}
 	}
 	return m, nil
 }
@@ -115,7 +118,7 @@ func (p *Page) showDraft(w http.ResponseWriter, r *http.Request, d draft, proble
 	case errors.Is(problem, outbox.ErrInvalid), errors.Is(problem, errors.ErrUnsupported):
 		status = http.StatusUnprocessableEntity
 	}
-	d.Problem = shell.AddressError(problem, p.address())
+	d.Problem = problem
 	p.render(w, r, status, "edit", editAction(d.State).Word, d)
 }
 
@@ -168,7 +171,7 @@ func (p *Page) confirmEdit(w http.ResponseWriter, r *http.Request) error {
 		d.State = state
 	}
 	p.ask(w, r, &order{selection: selection, shown: confirmData{
-		Name: outbox.ActionEdit, action: editAction(d.State), Count: 1, Edit: &d, Notes: p.notesOf(selection),
+		Name: outbox.ActionEdit, action: editAction(d.State), Count: 1, Edit: &d, Notes: selection.Notes(),
 		Command: p.editCommand(m.ID), Back: p.path + "parked/" + strconv.FormatInt(m.Pos, 10),
 	}})
 	return nil
@@ -176,7 +179,7 @@ func (p *Page) confirmEdit(w http.ResponseWriter, r *http.Request) error {
 
 func (p *Page) selectEdit(ctx context.Context, e outbox.Edit) (*outbox.Selection, error) {
 	if len(e.Payload) > maxShown {
-		return nil, &outbox.InvalidError{Field: "payload", Reason: "exceeds the page's limit of 64 KiB: use " + p.editCommand(e.ID)}
+		return nil, &outbox.InvalidError{Field: "payload", Reason: "exceeds the page's limit of 64 KiB: use `outbox edit " + editFlags(e.ID) + "`"}
 	}
 	if p.given != p.box { // only given knows the limits
 		check, err := p.given.SelectEdit(ctx, e)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -36,8 +37,14 @@ type findData struct {
 // findResult is what one outbox has found.
 type findResult struct {
 	Name, Engine, Root string
+	Place              shell.Place
 	matches
 	Err error
+}
+
+// ListAll returns the command that lists all messages of a key.
+func (r findResult) ListAll(key string) string {
+	return commandLine(r.Place, "find", "--key "+shell.Quote(key)+" --limit 0")
 }
 
 // matches holds the latest messages that a search found. Total counts all of them.
@@ -55,7 +62,7 @@ func (m matches) hasTrace() bool {
 }
 
 func findOf(r *http.Request) (findData, error) {
-	q, err := queryOf(r, "id", "key", "emptykey")
+	q, err := queryOf(r, "id", "key", "emptykey", "header")
 	if err != nil {
 		return findData{}, err
 	}
@@ -63,7 +70,9 @@ func findOf(r *http.Request) (findData, error) {
 	d := findData{search: s}
 	switch n := len(s.IDs); {
 	case n > maxSought:
-		err = failure{http.StatusBadRequest, "There are too many ids", fmt.Sprintf("Give at most %d, or use outbox find.", maxSought)}
+		err = failure{http.StatusBadRequest, "There are too many ids", fmt.Sprintf("Give at most %d at a time.", maxSought)}
+	case q.Has("header"): // ignoring it would show other tenants' messages
+		err = failure{http.StatusBadRequest, "A header does not apply here", "Search by a header under Parked or History."}
 	case n > 0 && d.ByKey():
 		err = failure{http.StatusBadRequest, "There is both a key and an id", "Search for one of them."}
 	}
@@ -140,7 +149,7 @@ func (p *Page) find(w http.ResponseWriter, r *http.Request) error {
 		if err != nil { // do not log the error, since a driver's error may quote the key
 			return failure{http.StatusServiceUnavailable, "The search failed", err.Error()}
 		}
-		data.add(findResult{p.name, p.engine, p.path, found, nil})
+		data.add(findResult{p.name, p.engine, p.path, p.place, found, nil})
 	}
 	p.render(w, r, http.StatusOK, "find", "Find messages", data)
 	return nil
@@ -162,7 +171,7 @@ func (s *Shop) find(w http.ResponseWriter, r *http.Request) {
 	}
 	lookUp := func(p *Page, ctx context.Context) (matches, error) { return p.lookUp(ctx, data.search, limit) }
 	askAll(r.Context(), s, members, data.timeout(), lookUp, func(i int, found matches, err error) {
-		results[i] = findResult{members[i].Name, members[i].Engine, members[i].Root, found, err}
+		results[i] = findResult{members[i].Name, members[i].Engine, members[i].Root, members[i].place(), found, err}
 	})
 	data.add(results...)
 	s.render(w, r, http.StatusOK, "find", "Find messages", data)

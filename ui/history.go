@@ -16,10 +16,12 @@ type historyData struct {
 	Messages []placed
 	// Next is the query for the next page, if there is one.
 	Next template.URL
+	// Command lists the same messages with their content.
+	Command string
 }
 
 func (p *Page) history(w http.ResponseWriter, r *http.Request) error {
-	q, err := queryOf(r, "topic", "type", "error", "failed", "since", "until", "enqueued-since", "after")
+	q, err := queryOf(r, "topic", "type", "header", "error", "failed", "since", "until", "enqueued-since", "after")
 	if err != nil {
 		return err
 	}
@@ -32,7 +34,7 @@ func (p *Page) history(w http.ResponseWriter, r *http.Request) error {
 	defer cancel()
 	data, err := p.listPublished(ctx, s, opts)
 	if ctx.Err() != nil {
-		return failure{http.StatusServiceUnavailable, "The search took too long", "Give a shorter time, or use outbox find --state published."}
+		return failure{http.StatusServiceUnavailable, "The search took too long", "Give a shorter time, or run: " + p.command("find", publishedFlags(s, opts), 0)}
 	}
 	if err != nil {
 		return err
@@ -41,8 +43,18 @@ func (p *Page) history(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// publishedFlags returns the flags with which outbox find makes the same search.
+func publishedFlags(s search, opts outbox.FindOptions) string {
+	f := s.Filter
+	f.States = []string{outbox.Published}
+	if opts.Failed {
+		return f.String() + " --failed"
+	}
+	return f.String()
+}
+
 func (p *Page) listPublished(ctx context.Context, s search, opts outbox.FindOptions) (historyData, error) {
-	data := historyData{search: s, Options: opts}
+	data := historyData{search: s, Options: opts, Command: p.command("find", publishedFlags(s, opts)+" --json --payload", 0)}
 	list, next, err := p.box.FindPublished(ctx, s.Filter, opts)
 	for _, m := range list {
 		data.Messages = append(data.Messages, placed{ID: m.ID, Standing: m.Standing})

@@ -40,3 +40,15 @@ func TestHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestEarlierFailureIsNoReason(t *testing.T) {
+	box := uitest.NewBox(t, 2)
+	uitest.Publish(t, box, 1, "connection refused")
+	c := client{t, uitest.NewPage(t, box, ui.Config{}), ""}
+	for _, path := range []string{"/history", "/find?key=order-42"} {
+		text := c.get(path)
+		if strings.Count(text, "An earlier attempt failed") != 1 || !strings.Contains(text, "An earlier attempt failed: connection refused") {
+			t.Errorf("%s does not mark exactly one error as an earlier attempt's:\n%s", path, text)
+		}
+	}
+}

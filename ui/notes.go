@@ -7,13 +7,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/shell"
 )
-
-// notesOf returns a selection's notes. The commands in them name this outbox.
-func (p *Page) notesOf(s *outbox.Selection) []string {
-	return shell.AddressAll(s.Notes(), p.address())
-}
 
 // A hint says how to do on the page what a term of the command line does.
 type hint struct {

@@ -15,13 +15,14 @@ func (p *Page) doneWord(ctx context.Context) string {
 	return statusreport.ReadOutcomes(ctx, p.box).Word(ctx, uuid.Nil, outbox.Published)
 }
 
-// nameOutcomes replaces the state published, if the outbox is a consumer's.
+// nameOutcomes sets Delivered, and replaces the state published if the outbox is a consumer's.
 func (p *Page) nameOutcomes(ctx context.Context, list []placed) {
 	if len(list) == 0 {
 		return
 	}
 	outcomes := statusreport.ReadOutcomes(ctx, p.box)
 	for i, m := range list {
+		list[i].Delivered = m.State == outbox.Published
 		list[i].State = outcomes.Word(ctx, m.ID, m.State)
 	}
 }

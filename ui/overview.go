@@ -12,7 +12,6 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -103,7 +102,7 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 	_, now.waits = controls.Unexplained(now.stats, now.waits)
 	data := overviewData{
 		Stats: now.stats, Oldest: now.oldest, Limit: now.limit, Charts: charts(p.samples(), engine.Of(p.box).Has.Viewer), At: time.Now(),
-		Findings: p.findings(problems, now, consumer), Warnings: append(warnings, shown.Warnings...), Database: found, Consumer: consumer,
+		Findings: findings(problems, now, consumer), Warnings: append(warnings, shown.Warnings...), Database: found, Consumer: consumer,
 		Controls: shown, Paused: controls.Paused(), PausedAll: controls.PausedAll(),
 		Consumes: consumer.Exists() || p.doneWord(ctx) != outbox.Published,
 		InTurn:   statusreport.ReadInTurn(ctx, p.box, now.stats),
@@ -144,16 +143,13 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// flags returns the flags that choose the outbox in a suggested command.
-func (p *Page) flags() string { return shell.Selector(p.box.Tables()) }
-
 // inspect checks the database, with a short timeout, since the check may block behind a writer.
 func (p *Page) inspect(ctx context.Context) (found dialect.Inspection, problems, warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, patience/3)
 	defer cancel()
 	found, err := p.box.Inspect(ctx)
 	if err != nil {
-		return found, nil, []string{"the database could not be checked for problems, try `outbox status" + p.flags() + "`: " + err.Error()}
+		return found, nil, []string{"the database could not be checked for problems, try `outbox status`: " + err.Error()}
 	}
 	return found, p.box.Problems(found), statusreport.Warnings(ctx, p.box, found)
 }
@@ -167,19 +163,19 @@ func (p *Page) consumer(ctx context.Context) statusreport.Consumer {
 	return c
 }
 
-func (p *Page) findings(problems []string, now sample, c statusreport.Consumer) (list []finding) {
+func findings(problems []string, now sample, c statusreport.Consumer) (list []finding) {
 	s := now.stats
 	for _, problem := range problems {
-		list = append(list, finding{Text: "Problem: " + visible(problem)})
+		list = append(list, finding{Text: "Problem: " + problem})
 	}
 	if c.Stall != "" {
-		list = append(list, finding{Text: "Stalled: " + visible(shell.Address(c.Stall, p.flags()))})
+		list = append(list, finding{Text: "Stalled: " + c.Stall})
 	}
 	if c.AtLimit != "" {
-		list = append(list, finding{Text: "Full: " + visible(shell.Address(c.AtLimit, p.flags())) + ".", Where: "parked?state=retry", Link: "See why"})
+		list = append(list, finding{Text: "Full: " + c.AtLimit + ".", Where: "parked?state=retry", Link: "See why"})
 	}
 	for _, loss := range c.Losses {
-		list = append(list, finding{"Lost: " + visible(shell.Address(loss.Finding(), p.flags())) + ".", "parked?id=" + loss.ID.String(), "Look at the notice"})
+		list = append(list, finding{"Lost: " + loss.Finding() + ".", "parked?id=" + loss.ID.String(), "Look at the notice"})
 	}
 	if s.Dead > 0 {
 		what := " messages are dead and need a person."
@@ -189,7 +185,7 @@ func (p *Page) findings(problems []string, now sample, c statusreport.Consumer) 
 		list = append(list, finding{count(s.Dead, now.limit) + what, "parked?state=dead", "Look at them"})
 	}
 	if now.waits.Oldest().Age > statusreport.TooOld {
-		list = append(list, late(now.waits, c, p.flags()))
+		list = append(list, late(now.waits, c))
 	}
 	if s.LanesExpired > 0 {
 		list = append(list, finding{Text: plural(s.LanesExpired, "lane") + " had an owner that let its lease expire. Another relay will take over."})
@@ -198,11 +194,11 @@ func (p *Page) findings(problems []string, now sample, c statusreport.Consumer) 
 }
 
 // late describes messages that wait too long, and what to check.
-func late(waits statusreport.Waits, c statusreport.Consumer, flags string) (f finding) {
+func late(waits statusreport.Waits, c statusreport.Consumer) (f finding) {
 	oldest, check := waits.Oldest(), "is a relay running, and does it reach its broker?"
 	switch {
 	case oldest.State == outbox.Retry:
-		check = shell.Address(waits.SeeRetries(), flags)
+		check = waits.SeeRetries()
 		f.Where, f.Link = "parked?"+url.Values{"state": {oldest.State}, "topic": {oldest.Topic}}.Encode(), "See why"
 	case c.Exists():
 		check = statusreport.LateConsumer

@@ -66,7 +66,7 @@ func TestPagesNameALateTopic(t *testing.T) {
 	uitest.Put(t, box, outbox.Message{Topic: "<a>&b", Type: "x"})
 	uitest.Drain(t, box, func(relay.Message) error { return errors.New("refused") })
 	execute(t, box, "UPDATE outbox_parked SET created_at = created_at - 86400000000, parked_at = parked_at - 86400000000")
-	const want = "The oldest message (retry, topic &#34;&lt;a&gt;&amp;b&#34;) has waited for 1 d; see `outbox parked --state retry`"
+	const want = "The oldest message (retry, topic &#34;&lt;a&gt;&amp;b&#34;) has waited for 1 d; see <code>outbox parked --state retry"
 	c := client{T: t, page: uitest.NewPage(t, box, ui.Config{})}
 	c.sees(c.get("/"), want, "<dd>1 d</dd>", "in topic &lt;a&gt;&amp;b", `href="/parked?state=retry&amp;topic=%3Ca%3E%26b"`)
 	c.page = uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: box})

@@ -40,6 +40,8 @@ type placed struct {
 	ID uuid.UUID
 	outbox.Standing
 	Erased bool
+	// Delivered is set if the message is published or handled. Its Reason is then the error of an earlier attempt.
+	Delivered bool
 	// Recovery names the action to offer, if the message is discarded or expired and can be brought back.
 	Recovery string
 }
@@ -79,7 +81,16 @@ func (p *Page) parked(w http.ResponseWriter, r *http.Request) error {
 	if in < 0 {
 		return errPosition
 	}
-	list, err := p.worstFirst(r.Context(), s.Filter, states[in:], after, defaultRows+1) // an extra row reveals a next page
+	timeout := patience
+	if len(s.Headers) > 0 { // they have no index
+		timeout = searchPatience
+	}
+	ctx, cancel := context.WithTimeoutCause(r.Context(), timeout, errSlow)
+	defer cancel()
+	list, err := p.worstFirst(ctx, s.Filter, states[in:], after, defaultRows+1) // an extra row reveals a next page
+	if ctx.Err() != nil && len(s.Headers) > 0 {
+		return failure{http.StatusServiceUnavailable, "The search took too long", "Choose a state or a topic too, or run: " + p.command("parked", s.String(), 0)}
+	}
 	if err != nil {
 		return err
 	}
@@ -89,13 +100,13 @@ func (p *Page) parked(w http.ResponseWriter, r *http.Request) error {
 		data.Next = &data.Messages[defaultRows-1]
 	}
 	if engine.Of(p.box).Has.Viewer && len(list) == 0 && after == 0 {
-		data.Elsewhere, err = p.elsewhere(r.Context(), s.IDs)
+		data.Elsewhere, err = p.elsewhere(ctx, s.IDs)
 		if err != nil {
 			return err
 		}
 	}
 	if after == 0 && !s.ofContent() {
-		data.Sample, err = p.viewReasons(r.Context())
+		data.Sample, err = p.viewReasons(ctx)
 		if err != nil {
 			return err
 		}
@@ -203,7 +214,21 @@ func (p *Page) replay(w http.ResponseWriter, r *http.Request) error {
 	if !p.auth.on() {
 		return errReadOnly
 	}
-	p.render(w, r, http.StatusOK, "replay", "Replay", nil)
+	return p.doneForm(w, r, outbox.ActionReplay)
+}
+
+// doneForm shows the form of an action on done messages. The query fills it in, as after a cancelled confirmation.
+func (p *Page) doneForm(w http.ResponseWriter, r *http.Request, name string) error {
+	a := actions[name]
+	q, err := queryOf(r, a.fields...)
+	if err != nil {
+		return err
+	}
+	s, err := searchOf(q, a.states)
+	if err != nil {
+		return err
+	}
+	p.render(w, r, http.StatusOK, name, a.Word, s)
 	return nil
 }
 
@@ -214,8 +239,7 @@ func (p *Page) undo(w http.ResponseWriter, r *http.Request) error {
 	case !p.builtin:
 		return failure{http.StatusBadRequest, "This engine has no undo", "Replay the discarded messages instead."}
 	}
-	p.render(w, r, http.StatusOK, "undo", "Undo", nil)
-	return nil
+	return p.doneForm(w, r, outbox.ActionUndo)
 }
 
 // auditData is a page of the audit.

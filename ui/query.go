@@ -63,7 +63,7 @@ func parseQuery(query string, known []string) (url.Values, error) {
 func valuesOf(name string, values []string) ([]string, error) {
 	values = slices.Compact(values)
 	isList := name == "id" || name == "state"
-	selects := slices.Contains([]string{"key", "topic", "type", "destination", "error", "name"}, name)
+	selects := slices.Contains([]string{"key", "topic", "type", "header", "destination", "error", "name"}, name)
 	isCheckbox := slices.Contains([]string{"all", "emptykey", "exact", "failed", "off", "reorder"}, name)
 	saysNo := slices.Contains([]string{"0", "f", "false", "n", "no", "off"}, strings.ToLower(values[0]))
 	switch {

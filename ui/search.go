@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/timestamp"
 )
 
@@ -23,7 +24,7 @@ func filterFields(more ...string) []string {
 
 // contentFields is like [filterFields], without the state.
 func contentFields(more ...string) []string {
-	return append([]string{"id", "key", "emptykey", "topic", "type", "error", "exact", "enqueued-since"}, more...)
+	return append([]string{"id", "key", "emptykey", "topic", "type", "header", "error", "exact", "enqueued-since"}, more...)
 }
 
 // search is a filter, and the fields that it was read from.
@@ -57,6 +58,13 @@ func searchOf(q url.Values, states []string) (s search, err error) {
 		if err != nil {
 			return s, err
 		}
+	}
+	if q.Has("header") {
+		name, value, err := selection.ParseHeader(q.Get("header"))
+		if err != nil {
+			return s, unreadable("header", "It "+err.Error()+".")
+		}
+		s.Headers = map[string]string{name: value}
 	}
 	if q.Has("limit") {
 		s.limit, err = strconv.Atoi(q.Get("limit"))
@@ -133,6 +141,14 @@ func boundOf(field, value string) (age time.Duration, at time.Time, err error) {
 
 // Typed returns a field as it was given.
 func (s search) Typed(field string) string { return strings.Join(s.fields[field], " ") }
+
+// Limit returns the limit for a form, or "" for none.
+func (s search) Limit() string {
+	if s.limit == 0 {
+		return ""
+	}
+	return strconv.Itoa(s.limit)
+}
 
 // Has reports whether a state is selected.
 func (s search) Has(state string) bool { return slices.Contains(s.States, state) }

@@ -25,6 +25,9 @@ type Member struct {
 	Engine string
 	// Outbox is the outbox. The page takes its number of lanes from the database.
 	Outbox *outbox.Outbox
+	// Flags choose the outbox in the commands that the page suggests; see Config.Flags. Default: "--dsn DSN",
+	// for the operator to fill in, with the outbox's --schema and --prefix.
+	Flags string
 	// Err says why Outbox is nil.
 	Err error
 }
@@ -91,7 +94,7 @@ func (s *Shop) members(ctx context.Context) []*member {
 			given.Engine, given.Err = cmp.Or(given.Engine, given.Outbox.Dialect().Name()), nil
 		}
 		m := s.known[given.Name]
-		if m == nil || !sameTables(m.Outbox, given.Outbox) {
+		if m == nil || !sameTables(m.Outbox, given.Outbox) || m.Flags != given.Flags {
 			m = &member{Member: given, Root: s.path + "outboxes/" + url.PathEscape(segment.Replace(given.Name)) + "/"}
 		}
 		all[i], known[m.Name] = m, m
@@ -113,7 +116,8 @@ func sameTables(a, b *outbox.Outbox) bool {
 func (s *Shop) pageOf(r *http.Request) (*Page, error) {
 	for _, m := range s.members(r.Context()) {
 		if segment.Replace(m.Name) == r.PathValue("name") {
-			return statusreport.Within(r.Context(), patience, func(ctx context.Context) (*Page, error) { return s.open(ctx, m) })
+			page, err := statusreport.Within(r.Context(), patience, func(ctx context.Context) (*Page, error) { return s.open(ctx, m) })
+			return page, m.place().AddressError(err)
 		}
 	}
 	return nil, failure{http.StatusNotFound, "There is no such outbox", "It may have been renamed or removed."}
@@ -137,7 +141,7 @@ func (s *Shop) open(ctx context.Context, m *member) (*Page, error) {
 		return nil, err
 	}
 	p := s.page(box)
-	p.given = m.Outbox
+	p.given, p.place = m.Outbox, m.place()
 	p.path, p.name, p.log = m.Root, m.Name, s.log.With("outbox", m.Name)
 	m.page.CompareAndSwap(nil, p)
 	return m.page.Load(), nil

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"cmp"
+	"html/template"
 	"net/http"
 	"slices"
 	"strings"
@@ -25,6 +26,7 @@ type shopData struct {
 	Limit       int64 // the lowest limit at which any count stopped
 	// Matching counts the rows on all pages. Unread counts the outboxes that are missing from Sum.
 	Matching, Unread int
+	Unserved         int // the outboxes without a relay
 	Rows             []shopRow
 	After, Next      int
 	At               time.Time // the time of the oldest reading
@@ -37,6 +39,7 @@ type stateCount struct {
 
 type shopRow struct {
 	Name, Engine, Root string
+	Place              shell.Place
 	reading
 }
 
@@ -54,17 +57,50 @@ func (r shopRow) AlsoPaused() bool { return r.Controls.Paused() && r.State() != 
 // Late reports whether a message has waited too long.
 func (r shopRow) Late() bool { return r.Age() > statusreport.TooOld }
 
-// LateNote is the note about a late outbox.
-func (r shopRow) LateNote() string {
-	_, waits := r.Controls.Unexplained(r.Stats, r.Waits)
-	return late(waits, r.Consumer, r.flags).Text
+// Notes returns the lines below the outbox's figures, worst first.
+func (r shopRow) Notes() (notes []template.HTML) {
+	advise := func(text string) { notes = append(notes, advice(r.Place, text)) }
+	label := "Problem: "
+	if r.State() == statusreport.Moved {
+		label = ""
+	}
+	for _, problem := range r.Problems {
+		advise(label + problem)
+	}
+	c := r.Consumer
+	if c.Stall != "" {
+		advise("Stalled: " + c.Stall)
+	}
+	if len(c.Losses) > 0 {
+		advise("Lost: " + c.Losses[0].Text())
+	}
+	if c.Notices() != "" {
+		advise("Scheduled " + c.Notices())
+	}
+	if r.Late() {
+		_, waits := r.Controls.Unexplained(r.Stats, r.Waits)
+		advise(late(waits, c).Text)
+	}
+	if c.Exists() {
+		advise("Receives as " + c.Summary())
+	}
+	if r.Reason != "" {
+		notes = append(notes, plain("Top reason: "+r.Reason))
+	}
+	for _, note := range r.controlNotes() {
+		notes = append(notes, plain(note))
+	}
+	for _, warning := range slices.Concat(r.Controls.Warnings(), r.Warnings) {
+		advise("Warning: " + warning)
+	}
+	return notes
 }
 
 // mostControls is how many controls of an outbox the list names.
 const mostControls = 3
 
-// ControlNotes describes the outbox's first few controls, pauses first, and warns of what is wrong with them.
-func (r shopRow) ControlNotes() (notes []string) {
+// controlNotes describes the outbox's first few controls, pauses first.
+func (r shopRow) controlNotes() (notes []string) {
 	rows := controlRows(r.Controls.List)
 	for _, c := range rows[:min(len(rows), mostControls)] {
 		notes = append(notes, "Control of "+c.Name()+": "+statusreport.Effect(c.Control))
@@ -74,9 +110,6 @@ func (r shopRow) ControlNotes() (notes []string) {
 	}
 	if r.Shelved > 0 {
 		notes = append(notes, "Shelved messages: "+count(r.Shelved, r.Limit))
-	}
-	for _, w := range shell.AddressAll(r.Controls.Warnings(), r.flags) {
-		notes = append(notes, "Warning: "+w)
 	}
 	return notes
 }
@@ -101,7 +134,7 @@ func (s *Shop) overview(w http.ResponseWriter, r *http.Request) {
 	counts := make(map[string]int)
 	var rows []shopRow
 	for _, m := range members {
-		row := shopRow{m.Name, m.Engine, m.Root, m.reading()}
+		row := shopRow{m.Name, m.Engine, m.Root, m.place(), m.reading()}
 		if !strings.Contains(strings.ToLower(m.Name+" "+m.Engine+" "+row.Product()), strings.ToLower(data.Name)) {
 			continue
 		}
@@ -120,7 +153,7 @@ func (s *Shop) overview(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	slices.SortFunc(rows, func(a, b shopRow) int {
-		return cmp.Or(statusreport.Compare(a.Condition, b.Condition), strings.Compare(a.Name, b.Name))
+		return cmp.Or(statusreport.Compare(a.Condition, b.Condition), unservedFirst(a, b), strings.Compare(a.Name, b.Name))
 	})
 	data.Matching, data.After = len(rows), int(min(after, int64(len(rows))))
 	data.Rows = rows[data.After:]
@@ -128,6 +161,16 @@ func (s *Shop) overview(w http.ResponseWriter, r *http.Request) {
 		data.Rows, data.Next = data.Rows[:shopRows], data.After+shopRows
 	}
 	s.render(w, r, http.StatusOK, "shop", "All outboxes", data)
+}
+
+func unservedFirst(a, b shopRow) int {
+	switch {
+	case a.Unserved() == b.Unserved():
+		return 0
+	case a.Unserved():
+		return -1
+	}
+	return 1
 }
 
 // add adds a reading to the sums.
@@ -140,6 +183,9 @@ func (d *shopData) add(r reading) {
 	d.Sum.Dead += r.Dead
 	d.Sum.BlockedKeys += r.BlockedKeys
 	d.Oldest = max(d.Oldest, r.Oldest)
+	if r.Unserved() {
+		d.Unserved++
+	}
 	if r.Err != nil {
 		d.Unread++
 	} else {

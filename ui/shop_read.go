@@ -28,11 +28,14 @@ type reading struct {
 	Server string
 	Oldest time.Duration // the age of the oldest waiting message, even if a pause explains it
 	Limit  int64         // where the counts stopped
+	Relays sql.Null[int] // those that send heartbeats; null if they cannot be listed
 	// Reason is the most frequent reason of failed messages.
 	Reason string
 	at     time.Time
-	flags  string // for suggested commands
 }
+
+// Unserved reports whether the outbox is known to have no relay.
+func (r reading) Unserved() bool { return r.Relays.Valid && r.Relays.V == 0 }
 
 // round is one pass that reads all outboxes of a pool.
 type round struct {
@@ -95,12 +98,14 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 		return reading{}, cmp.Or(p.box.Check(ctx), err) // the error of Check has a remedy
 	}
 	found, problems, warnings := p.inspect(ctx)
-	r := reading{Condition: statusreport.Condition{Stats: now.stats, Waits: now.waits, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx)}, Server: found.Server, Limit: now.limit, flags: p.flags()}
+	r := reading{Condition: statusreport.Condition{Stats: now.stats, Waits: now.waits, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx)}, Server: found.Server, Limit: now.limit}
 	if r.State() == statusreport.Moved {
 		r.Stats, r.Waits, r.Consumer = outbox.Stats{}, nil, statusreport.Consumer{}
 		return r, nil
 	}
 	r.Oldest = now.oldest.Age
+	relays, err := p.box.Relays(ctx) // the outbox's own page shows the error
+	r.Relays = sql.Null[int]{V: len(relays), Valid: err == nil}
 	r.Controls, err = statusreport.ReadControls(ctx, p.box, now.stats, now.waits)
 	if err != nil {
 		return reading{}, err

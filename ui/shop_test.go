@@ -8,10 +8,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/ui"
@@ -107,7 +109,7 @@ func TestShopPages(t *testing.T) {
 func TestShopActsOnOneOutbox(t *testing.T) {
 	a, _ := uitest.StuckBox(t)
 	b, _ := uitest.StuckBox(t)
-	members := []ui.Member{{Name: "eu/a?", Outbox: a}, {Name: "b", Outbox: b}}
+	members := []ui.Member{{Name: "eu/a?", Outbox: a}, {Name: "b", Outbox: b, Flags: "--outbox b"}}
 	c := client{t, uitest.NewShop(t, ui.Config{Token: token}, members...), "maria"}
 	const inA, inB = "/outboxes/eu:a%3F/act/discard", "/outboxes/b/act/discard"
 	for _, path := range []string{"/", "/find", inA} {
@@ -130,5 +132,21 @@ func TestShopActsOnOneOutbox(t *testing.T) {
 	confirm(inA, formA, http.StatusSeeOther)
 	if dead(t, a) != 0 || dead(t, b) != 1 {
 		t.Errorf("%d and %d messages are dead, want 0 and 1", dead(t, a), dead(t, b))
+	}
+}
+
+// An outbox without a relay stays ok, but stands out.
+func TestShopCountsRelays(t *testing.T) {
+	served := uitest.NewBox(t, 2)
+	for _, owner := range []string{"east", "west"} {
+		if err := served.Store().(dialect.Roster).Announce(t.Context(), served.DB(), owner, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := client{t, uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: served}, ui.Member{Name: "b", Outbox: uitest.NewBox(t, 2)}, ui.Member{Name: "c"}), ""}
+	text := c.lists("/", "c down, b ok, a ok")
+	c.sees(text, ">1 without a relay<")
+	if !regexp.MustCompile(`(?s)"Relays" class="n"><span class="badge warning">none<.*"Relays" class="n">2<`).MatchString(text) {
+		t.Errorf("the page does not show no relay for b and two for a:\n%s", text)
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/text"
 )
@@ -23,6 +24,7 @@ import (
 // functions holds the template functions.
 var functions = template.FuncMap{
 	"visible":  visible,
+	"advice":   advice,
 	"clip":     func(n int, s string) string { return text.Clip(s, n) },
 	"age":      age,
 	"count":    count,
@@ -37,6 +39,7 @@ var functions = template.FuncMap{
 	"field":    field,
 	"keyQuery": keyQuery,
 	"short":    short,
+	"fitIDs":   func(size int, flags string) string { return selection.FitIDs(flags, size) },
 	"rfc3339":  func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // Config configures a [Page]. The zero value is a read-only page at "/".
@@ -42,6 +43,10 @@ type Config struct {
 	// Hosts lists the page's host names, besides localhost and IP addresses. Other names are
 	// refused, to prevent DNS rebinding. Default: none.
 	Hosts []string
+	// Flags choose the outbox in the commands that the page suggests, as in "--config shop.yaml --outbox orders".
+	// Everyone who sees the page can read them. A [Shop] uses Member.Flags instead. Default: the
+	// outbox's --schema and --prefix, for a shell that has OUTBOX_DSN.
+	Flags string
 	// Sample is the time between two samples of the charts. Default: 10s.
 	Sample time.Duration
 	// Log receives errors, refused requests and actions, but never message content or secrets.
@@ -93,6 +98,7 @@ func New(box *outbox.Outbox, cfg Config) (*Page, error) {
 		return nil, fmt.Errorf("new ui: %w", err)
 	}
 	p := s.page(box)
+	p.place = placeOf(box, cfg.Flags)
 	p.handler = p.routes(http.NewServeMux(), "", func(*http.Request) (*Page, error) { return p, nil })
 	return p, nil
 }
@@ -110,6 +116,8 @@ type site struct {
 	shop string
 	// name and engine describe the outbox. They are empty on the shop's own pages.
 	name, engine string
+	// place says how a suggested command reaches the outbox.
+	place shell.Place
 	// builtin is set if the engine is from this module. Others can neither edit nor undo.
 	builtin bool
 }
@@ -229,7 +237,7 @@ func timeoutOf(method, path string) time.Duration {
 	switch {
 	case path == "act/{action}": // an action and its selection use small transactions, and end with the request
 		return 0
-	case path == "find", path == "history": // a search sets its own
+	case path == "find", path == "history", path == "parked": // a search sets its own
 		return 0
 	case method == "POST" && path == "parked/{pos}/edit":
 		return editPatience
@@ -391,6 +399,7 @@ type view struct {
 	Who     string
 	Acts    bool
 	Builtin bool
+	Place   shell.Place
 	Data    any
 }
 
@@ -409,7 +418,7 @@ func (v view) With(data any) view {
 func (s *site) render(w http.ResponseWriter, r *http.Request, status int, page, title string, data any) {
 	v := view{
 		Title: title, Page: page, Root: s.path, Shop: s.shop, Name: s.name, Engine: s.engine,
-		Who: whoOf(r), Acts: s.auth.on(), Builtin: s.builtin, Data: data,
+		Who: whoOf(r), Acts: s.auth.on(), Builtin: s.builtin, Place: s.place, Data: data,
 	}
 	var b bytes.Buffer
 	if err := templates[page].ExecuteTemplate(&b, "layout.html", v); err != nil {

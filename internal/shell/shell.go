@@ -1,4 +1,4 @@
-// Package shell writes command lines for people to paste. [Address], in suggest.go, adds an outbox's flags to a suggested command.
+// Package shell writes command lines for people to paste. [Address] and [Place] add an outbox's flags to a suggested command.
 package shell
 
 import (

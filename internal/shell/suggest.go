@@ -23,7 +23,11 @@ var (
 	suggestion = regexp.MustCompile("`outbox (migrate|status|health|parked|find|show|requeue|edit|discard|undo|replay|erase|purge|pause|resume|pace|expire|positions|skip|reread|schema|move)\\b[^`]*`")
 	// selector matches what [Selector] adds to a suggestion.
 	selector = regexp.MustCompile("( --(schema|prefix) ('[^']*'|[^ '`]|\\\\')+)+`$")
+	// database matches a flag with which a command does not need OUTBOX_DSN.
+	database = regexp.MustCompile(` --(dsn|config|outbox|engine) | --from DSN`)
 )
+
+func namesDatabase(line string) bool { return database.MatchString(line) }
 
 // Address adds flags to the commands that text suggests, so that they work as pasted. The flags replace those
 // of an earlier call. A command that says where its outbox is stays as it is.
@@ -32,9 +36,8 @@ func Address(text, flags string) string {
 		return text
 	}
 	return suggestion.ReplaceAllStringFunc(text, func(command string) string {
-		single := strings.HasPrefix(command, "`outbox schema") || strings.HasPrefix(command, "`outbox move") // they take no shop file
-		if strings.Contains(command, " --dsn ") || strings.Contains(command, " --outbox ") || strings.Contains(command, " --config ") ||
-			single && strings.Contains(flags, " --outbox ") {
+		single := strings.HasPrefix(command, "`outbox schema") || strings.HasPrefix(command, "`outbox move") // see [Place.Address]
+		if namesDatabase(command) || single && namesDatabase(flags) {
 			return command
 		}
 		return strings.TrimSuffix(selector.ReplaceAllLiteralString(command, "`"), "`") + flags + "`"
@@ -54,10 +57,14 @@ func AddressError(err error, flags string) error {
 	if err == nil || flags == "" {
 		return err
 	}
-	if text := Address(err.Error(), flags); text != err.Error() {
-		return &addressed{err, text}
+	return withText(err, Address(err.Error(), flags))
+}
+
+func withText(err error, text string) error {
+	if text == err.Error() {
+		return err
 	}
-	return err
+	return &addressed{err, text}
 }
 
 type addressed struct {

@@ -22,3 +22,23 @@ func TestAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestPlaceAddress(t *testing.T) {
+	tables := dialect.Tables{Prefix: "billing"}
+	const shop, dsn = " --config shop.yaml --outbox a", " --dsn sqlite:a.db --prefix billing"
+	for _, c := range []struct{ flags, command, want string }{
+		{shop, "outbox status --prefix billing", "outbox status" + shop},
+		{shop, "outbox schema --grants", "outbox schema --grants --prefix billing --engine mysql"},
+		{shop, "outbox move --to DSN", "outbox move --to DSN --prefix billing --from DSN"},
+		{shop, "outbox migrate --dsn DSN --schema NAME", "outbox migrate --dsn DSN --schema NAME"},
+		{dsn, "outbox status --prefix billing", "outbox status" + dsn},
+		{dsn, "outbox move --to DSN", "outbox move --to DSN --prefix billing --from DSN"},
+		{Selector(tables), "outbox schema --grants", "outbox schema --grants --prefix billing"},
+	} {
+		place := Place{Engine: "mysql", Tables: tables, Flags: c.flags}
+		once := place.Address("`" + c.command + "`")
+		if twice := place.Address(once); once != "`"+c.want+"`" || twice != once {
+			t.Errorf("%q with %q gives %s and then %s, want %s", c.command, c.flags, once, twice, c.want)
+		}
+	}
+}

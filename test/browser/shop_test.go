@@ -92,6 +92,13 @@ func TestShopScreenshots(t *testing.T) {
 		}
 		uitest.Put(t, members[member].Outbox, list...)
 	}
+	for _, m := range members[:4] {
+		for _, owner := range []string{"east", "west"} {
+			if err := m.Outbox.Store().(dialect.Roster).Announce(t.Context(), m.Outbox.DB(), owner, time.Hour); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
 	uitest.Fill(t, members[0].Outbox)
 	fill(1, 14, 0)
 	uitest.Drain(t, members[1].Outbox, func(relay.Message) error { return nil })
