@@ -111,7 +111,7 @@ func (c *claims) warn(m *Member, mine sighting) {
 		mayBeSame := c.seen[name].schema == mine.schema && m.mayMeet(e)
 		if !m.warned && mayBeSame && e.narrower(m.source.Entry) {
 			m.warned = true
-			m.log.Warn("another entry may serve the same outbox: run `outbox migrate`, so that the relay can tell", "other", name)
+			m.log.Warn(m.place().Address("another entry may serve the same outbox: run `outbox migrate`, so that the relay can tell"), "other", name)
 		}
 	}
 }

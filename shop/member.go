@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -144,6 +145,16 @@ func (m *Member) status() Status {
 	return s
 }
 
+// place says how a suggested command reaches the outbox.
+func (m *Member) place() shell.Place {
+	tables := dialect.Tables{Schema: m.schema, Prefix: m.source.Prefix}
+	place := shell.Place{Engine: m.server.dialect.Name(), Tables: tables, Flags: shell.Selector(tables)}
+	if file := m.server.shop.cfg.File; file != "" {
+		place.Flags = shell.InShop(file, m.name)
+	}
+	return place
+}
+
 // with runs f with the server's mu held.
 func (m *Member) with(f func()) {
 	m.server.mu.Lock()
@@ -175,10 +186,7 @@ func (m *Member) live(ctx context.Context) {
 		return
 	}
 	m.cfg = b.relay.Config()
-	cfg := relay.LogConfig{Logger: m.log, Keys: m.server.shop.cfg.LogKeys}
-	if file := m.server.shop.cfg.File; file != "" {
-		cfg.Flags = "--config " + shell.Quote(file) + " --outbox " + shell.Quote(m.Name())
-	}
+	cfg := relay.LogConfig{Logger: m.log, Keys: m.server.shop.cfg.LogKeys, Flags: strings.TrimSpace(m.place().Flags)}
 	log := relay.NewLog(b.Outbox, cfg)
 	defer log.Flush() //nolint:contextcheck // it only logs
 	observers := []relay.Observer{log}
@@ -280,7 +288,7 @@ func (m *Member) setErr(err error) {
 		m.observer.Observe(relay.Started{Owner: m.cfg.Owner})
 	case errors.Is(err, ErrStarting):
 	case err != nil && (before == nil || before.Error() != err.Error()):
-		m.log.Error("outbox is not served, will be tried again", "error", err)
+		m.log.Error("outbox is not served, will be tried again", "error", m.place().AddressError(err))
 	}
 }
 

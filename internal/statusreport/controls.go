@@ -91,7 +91,7 @@ func WillNotObey(ob outbox.Obedience) string {
 	var parts []string
 	if owners := readNoControls(ob); len(owners) > 0 {
 		parts = append(parts, Relays(owners)+" will not obey pauses, paces or deadlines: upgrade or stop a relay of an older release; "+
-			"for one of this release, apply `outbox schema --grants` again, and give it 30 seconds")
+			"for one of this release, apply `outbox schema --grants` again if you use the roles, and give it 30 seconds")
 	}
 	if len(ob.NoDestination) > 0 {
 		parts = append(parts, Relays(ob.NoDestination)+" cannot tell where messages go, and will not obey a control by destination: "+control.NoDestinationRemedy)

@@ -17,6 +17,7 @@ type Opened struct {
 	Found  dialect.Inspection
 	Name   string // in its shop, if it has one
 	File   string // the shop file
+	flags  string // choose it if it has no shop file
 	inShop bool
 }
 
@@ -69,16 +70,21 @@ func (o *Opened) Selector() string {
 // Flags returns the flags that choose o, for [shellword.Address].
 func (o *Opened) Flags() string {
 	if o.File == "" {
-		return shellword.Selector(o.Tables())
+		return o.flags
 	}
-	return " --config " + shellword.Quote(o.File) + " --outbox " + shellword.Quote(o.Name)
+	return shellword.InShop(o.File, o.Name)
+}
+
+// Place returns how a suggested command reaches o.
+func (o *Opened) Place() shellword.Place {
+	return shellword.Place{Engine: o.Engine.Name, Tables: o.Tables(), Flags: o.Flags()}
 }
 
 // Address completes the commands that text suggests, so that they work on o.
-func (o *Opened) Address(text string) string { return shellword.Address(text, o.Flags()) }
+func (o *Opened) Address(text string) string { return o.Place().Address(text) }
 
 // AddressError is like Address for an error's text.
-func (o *Opened) AddressError(err error) error { return shellword.AddressError(err, o.Flags()) }
+func (o *Opened) AddressError(err error) error { return o.Place().AddressError(err) }
 
 // Failed describes an error of the store.
 func (o *Opened) Failed(op string, err error) error {

@@ -27,7 +27,7 @@ func (s Server) Open(ctx context.Context, t Target) (*Opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	return o, o.Outbox.Check(ctx)
+	return o, o.AddressError(o.Outbox.Check(ctx))
 }
 
 // CheckReceiver reports what is wrong with the settings of a receiver and its outbox. It does no I/O.

@@ -9,10 +9,12 @@ import (
 	"fmt"
 	"log/slog"
 	"strconv"
+	"strings"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
+	shellword "github.com/outbox-suite/outbox/internal/shell"
 )
 
 // Target holds the flags that identify an outbox.
@@ -23,12 +25,13 @@ type Target struct {
 	Revisions           bool
 	Log                 *slog.Logger // gets the warnings of Check; nil drops them
 	InShop              bool         // a shop file chose the prefix, and not a flag
+	dsnByFlag           bool
 }
 
 // Flags defines --dsn, --schema, --prefix and --lanes.
 func (t *Target) Flags(fs *flag.FlagSet) {
 	fs.Func("dsn", "the database's `DSN`, for example sqlite:orders.db; prefer OUTBOX_DSN, which the process list does not show", func(s string) error {
-		t.DSN = TrimDSN(s)
+		t.DSN, t.dsnByFlag = TrimDSN(s), true
 		if t.DSN == "" {
 			return errors.New("it is empty: give a database, or leave the flag out and set OUTBOX_DSN")
 		}
@@ -66,6 +69,21 @@ func (t *Target) FromEnv(getenv func(string) string) error {
 	return nil
 }
 
+// Place returns how a suggested command reaches the outbox. It repeats --dsn, because OUTBOX_DSN may name another
+// database. It spells out only the plain path of a file, since other DSNs may hold a password.
+func (t *Target) Place(e Engine) shellword.Place {
+	tables := dialect.Tables{Schema: t.Schema, Prefix: t.Prefix}
+	flags := shellword.Selector(tables)
+	switch {
+	case !t.dsnByFlag, t.InShop:
+	case e.File != nil && !strings.ContainsAny(t.DSN, "?@"):
+		flags = " --dsn " + shellword.Quote(t.DSN) + flags
+	default:
+		flags = shellword.AnyDSN + flags
+	}
+	return shellword.Place{Engine: e.Name, Tables: tables, Flags: flags}
+}
+
 // Prepare checks the settings and opens the pool, but does not connect. The outbox may have the
 // wrong number of lanes until [Opened.Connect] succeeds.
 func (t *Target) Prepare(p *cli.Process) (*Opened, error) {
@@ -85,7 +103,7 @@ func (t *Target) Prepare(p *cli.Process) (*Opened, error) {
 		_ = db.Close()
 		return nil, err
 	}
-	return &Opened{Outbox: o, Engine: e}, nil
+	return &Opened{Outbox: o, Engine: e, flags: t.Place(e).Flags}, nil
 }
 
 // Inspect opens the outbox with its stored number of lanes, even if the database is not ready.
@@ -124,7 +142,7 @@ func (t *Target) Bind(ctx context.Context, db *sql.DB, e Engine) (*Opened, error
 		right.Lanes = found.Lanes
 		return right.Bind(ctx, db, e)
 	}
-	return &Opened{Outbox: o, Engine: e, Found: found, inShop: t.InShop}, nil
+	return &Opened{Outbox: o, Engine: e, Found: found, flags: t.Place(e).Flags, inShop: t.InShop}, nil
 }
 
 // Open opens an outbox whose database is ready.
@@ -139,7 +157,7 @@ func (t *Target) Open(ctx context.Context, p *cli.Process) (*Opened, error) {
 // Examine opens an existing outbox even if it has problems, for commands that report those problems.
 func (t *Target) Examine(ctx context.Context, p *cli.Process) (*Opened, error) {
 	e, err := t.Engine(p)
-	err = cmp.Or(err, e.exists(t.DSN))
+	err = cmp.Or(err, t.Place(e).AddressError(e.exists(t.DSN)))
 	if err != nil {
 		return nil, err
 	}

@@ -47,7 +47,8 @@ and the audit has the hashes of both payloads. The command and its dry run say h
 many of the messages were edited before.`,
 	Examples: `
   outbox parked --topic orders --json --payload --limit 10000 > wrong.json
-  jq '.messages[].data.currency = "EUR"' wrong.json > right.json
+  jq '.outboxes[]?.result // . | .messages[].data.currency = "EUR"' \
+    wrong.json > right.json
   outbox edit --file right.json --dry-run
   outbox edit --file right.json --reason 'wrong currency'`,
 	FlagGroups: []cli.FlagGroup{{Title: "Edit flags", Names: "file dry-run id payload-file max-payload"}},

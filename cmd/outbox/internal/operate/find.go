@@ -152,7 +152,7 @@ func findKeyJob(key string, limit int, payload, asJSON bool) scope.Job {
 		case !slices.ContainsFunc(all, func(o scope.Outcome) bool { return !o.Failed() }):
 			return "", nil // nothing was searched
 		}
-		return "this key " + nowhere(all) + "\nA key must match exactly, with its prefix and case. If status warns of a wrong key_hash, try `outbox erase --dry-run`, which also counts such messages.\n", nil
+		return "this key " + nowhere(all) + "\nA key must match exactly, with its prefix and case. If status warns of a wrong key_hash, look such a message up by its id.\n", nil
 	}
 	return j
 }

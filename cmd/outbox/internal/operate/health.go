@@ -16,7 +16,6 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/internal/engine"
 	"github.com/outbox-suite/outbox/internal/readiness"
-	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
@@ -197,11 +196,11 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 			findings = append(findings, fmt.Sprintf("%s %s, the limit is %d: see `outbox parked --state %s`", s.text(n), state, limit, state))
 		}
 	}
-	shell.AddressAll(findings, o.Flags())
+	o.Place().AddressAll(findings)
 	prefixes, others := o.Neighbors(ctx)
 	r := scope.Reply{
 		JSON: healthReport{
-			len(findings) == 0, s.OldestReady.Seconds(), s.Dead, s.limit, findings, left, consumer.Unknown, prefixes,
+			len(findings) == 0, s.OldestReady.Seconds(), s.Dead, s.limit, findings, left, o.Address(consumer.Unknown), prefixes,
 			s.Shelved, warnings, waitsJSON(s.waits), controlsJSON(controls),
 		},
 		Condition: statusreport.Condition{Stats: s.Stats, Waits: s.waits, Consumer: consumer, Controls: controls, InTurn: inTurn}, Weight: len(findings),

@@ -17,7 +17,6 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -65,7 +64,7 @@ waits" includes earlier attempts and backoffs. "Stored", "duplicates" and
 start. FULL means that the backlog is at its limit, and STALLED that no receiver
 works. LOST shows a loss until you acknowledge it.` + scope.Help,
 	Examples: `
-  outbox status --json | jq .oldest_seconds
+  outbox status --json | jq '.outboxes[]?.result // . | .oldest_seconds'
   outbox status --config shop.yaml`,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
@@ -221,7 +220,7 @@ func unknown(o *database.Opened, err error) string {
 	if errors.Is(err, outbox.ErrNotReady) && len(o.Found.Problems) > 0 {
 		return "a table is missing; see the problems"
 	}
-	return err.Error()
+	return o.Address(err.Error())
 }
 
 // text formats the count n, and marks it if counting stopped at the limit.
@@ -265,6 +264,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		consumer.Unknown = unknown(o, err)
 	}
 	consumer.AtLimit = o.Address(consumer.AtLimit)
+	consumer.Unknown = o.Address(consumer.Unknown)
 	controls, unread := statusreport.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
 	_, waits := controls.Unexplained(s.Stats, s.waits)
 	r := statusReport{
@@ -285,7 +285,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		r.Advice = append(r.Advice, advice)
 	}
 	for _, texts := range [][]string{r.Problems, r.Warnings, r.Advice} {
-		shell.AddressAll(texts, o.Flags())
+		o.Place().AddressAll(texts)
 	}
 	oldest := o.Address(waitsText(waits, statusreport.TooOld))
 	if age := s.waits.Oldest().Age; age > waits.Oldest().Age {
@@ -352,7 +352,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	}
 	c := statusreport.Condition{Stats: s.Stats, Waits: s.waits, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer, Controls: controls, InTurn: r.RetryInTurn}
 	s.waits = waits
-	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: shell.AddressAll(r.cells(s, consumer, controls), o.Flags()), Condition: c}, nil
+	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: o.Place().AddressAll(r.cells(s, consumer, controls)), Condition: c}, nil
 }
 
 // cells returns the outbox's line in the table of a shop.

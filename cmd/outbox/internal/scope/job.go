@@ -112,6 +112,7 @@ func (s *Scope) Run(ctx context.Context, p *cli.Process, j Job) error {
 	statusreport.Each(poolsOf(members), func(i int, server *statusreport.Server) {
 		m := members[i]
 		r, err := s.visit(ctx, p, j, m, server)
+		err = s.Place(m).AddressError(err)
 		switch {
 		case r.State != "":
 		case err != nil && ctx.Err() != nil:
@@ -128,7 +129,7 @@ func (s *Scope) Run(ctx context.Context, p *cli.Process, j Job) error {
 	line.Clear()
 	statusreport.Each(poolsOf(members), func(i int, _ *statusreport.Server) { all[i].finish() })
 	if !j.Changes {
-		s.markTwins(all)
+		s.markTwins(members, all)
 	}
 	return j.printShop(p, all)
 }
@@ -139,7 +140,7 @@ func (s *Scope) runOne(ctx context.Context, p *cli.Process, j Job) error {
 		return err
 	}
 	if err := j.refuses(database.Server{DSN: s.DSN, Engine: e}, s.Target); err != nil {
-		return err
+		return s.Target.Place(e).AddressError(err)
 	}
 	o, err := s.Inspect(ctx, p)
 	if err != nil {
@@ -181,7 +182,7 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 		if s.passesOver(o, j) {
 			return o, nil
 		}
-		return o, o.AddressError(cmp.Or(s.once(o), j.Needs.check(ctx, o)))
+		return o, cmp.Or(s.once(o), j.Needs.check(ctx, o))
 	})
 	if err != nil {
 		return Reply{}, err

@@ -12,13 +12,21 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
 	"github.com/outbox-suite/outbox/internal/schemaglob"
+	shellword "github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/shop"
 )
 
-const newTenantHint = "create a new tenant's tables with `outbox migrate --dsn DSN --schema NAME`"
+var errNoSchema = fmt.Errorf("%w: the pattern matches no schema with outbox tables", outbox.ErrNotReady)
 
-var errNoSchema = fmt.Errorf("%w: the pattern matches no schema with outbox tables: correct it, or %s", outbox.ErrNotReady, newTenantHint)
+// newTenantHint says how to add a tenant to an entry with this prefix. A shop file has no name for that tenant yet.
+func newTenantHint(prefix string) string {
+	command := "outbox migrate --dsn DSN --schema NAME"
+	if prefix != "" {
+		command += " --prefix " + shellword.Quote(prefix)
+	}
+	return "create a new tenant's tables with `" + command + "`"
+}
 
 // Member is an outbox of a shop file, before it is opened.
 type Member struct {
@@ -29,6 +37,13 @@ type Member struct {
 	Err      error // why it cannot be opened
 	// expand is set if the member is a schema pattern. It returns the selected outboxes.
 	expand func(context.Context) ([]Member, error)
+}
+
+// Place returns how a suggested command reaches m.
+func (s *Scope) Place(m Member) shellword.Place {
+	place := m.Tables.Place(m.Server.Engine)
+	place.Flags = shellword.InShop(s.Config, m.Name)
+	return place
 }
 
 // Entries returns the selected entries of the shop file. It does not connect.
@@ -57,7 +72,7 @@ func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) 
 				if err == nil && len(found) == 0 {
 					found, err = shop.Expand(ctx, entries[i:i+1], 0)
 					if err == nil && len(found) == 0 {
-						err = errNoSchema
+						err = fmt.Errorf("%w: correct it, or %s", errNoSchema, newTenantHint(m.Tables.Prefix))
 					}
 					return nil, err // err is nil if narrower entries cover all matching schemas
 				}
@@ -71,6 +86,7 @@ func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) 
 				return selected, err
 			}
 		}
+		s.prefixes.Store(m.Name, m.Tables.Prefix)
 		if s.selects(m) {
 			list = append(list, m)
 		}

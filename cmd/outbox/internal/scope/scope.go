@@ -35,6 +35,7 @@ type Scope struct {
 	// seen maps each outbox's identity to the first name under which it was opened. twins maps that
 	// name to a second name of the same outbox.
 	seen, twins sync.Map
+	prefixes    sync.Map // by the name of an entry
 }
 
 // DefaultTimeout is how long an outbox of a shop may take to answer.
@@ -123,10 +124,10 @@ func (s *Scope) once(o *database.Opened) error {
 }
 
 // markTwins also reports the error for the first name of an outbox with two names, since the order is random.
-func (s *Scope) markTwins(all []Outcome) {
+func (s *Scope) markTwins(members []Member, all []Outcome) {
 	for i := range all {
 		if twin, ok := s.twins.Load(all[i].name); ok && all[i].err == nil {
-			all[i].Reply, all[i].err = Reply{State: statusreport.Problem, Rows: all[i].Rows}, sameOutbox(twin)
+			all[i].Reply, all[i].err = Reply{State: statusreport.Problem, Rows: all[i].Rows}, s.Place(members[i]).AddressError(sameOutbox(twin))
 		}
 	}
 }
@@ -168,7 +169,12 @@ func (s *Scope) Only(ctx context.Context, p *cli.Process) (*database.Opened, err
 		}
 		return p.Getenv(name)
 	}
-	return m.Tables.Open(ctx, &own)
+	o, err := m.Tables.Open(ctx, &own)
+	if err != nil {
+		return nil, s.Place(m).AddressError(err)
+	}
+	o.Name, o.File = m.Name, s.Config
+	return o, nil
 }
 
 // IsShop reports whether the outboxes come from a shop file. It is valid after Resolve.
@@ -201,8 +207,10 @@ func (s *Scope) Check(members []Member, j Job) error {
 				name = cli.Shown(name)
 			}
 			hint := ""
-			if strings.Contains(name, "/") {
-				hint = "; " + newTenantHint + ", unless a narrower entry has the tenant under its own name"
+			if entry, _, isTenant := strings.Cut(name, "/"); isTenant {
+				stored, _ := s.prefixes.Load(entry)
+				prefix, _ := stored.(string)
+				hint = "; " + newTenantHint(prefix) + ", unless a narrower entry has the tenant under its own name"
 			}
 			return cli.Usagef("no outbox matches %s: `outbox status --config %s` lists the names%s", cli.Printable(name), cli.Printable(shellword.Quote(s.Config)), hint)
 		}

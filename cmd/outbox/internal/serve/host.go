@@ -203,15 +203,15 @@ func (h *host) telemetry(publish string) telemetry.Config {
 	return cfg
 }
 
-// stopped logs the end of a run, and returns its cause if that is an error.
-func (h *host) stopped(ctx context.Context, began time.Time) error {
+// stopped logs the end of a run, and returns its cause if that is an error. flags choose the relay's outboxes in a suggested command.
+func (h *host) stopped(ctx context.Context, began time.Time, flags string) error {
 	h.logger.InfoContext(ctx, "relay stopped", slog.Int64("published", h.tally.published.Load()), slog.Int64("failed", h.tally.failed.Load()),
 		slog.Int64("dead", h.tally.died.Load()), slog.Duration("took", time.Since(began).Round(time.Millisecond)))
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, cli.ErrClosed), errors.Is(cause, broker.ErrItself):
 		return cause
 	case errors.Is(cause, errNotEmpty):
-		return fmt.Errorf("%w after %v: the log says what failed, `outbox status` what is left", errNotEmpty, h.Timeout)
+		return fmt.Errorf("%w after %v: the log says what failed, `outbox status%s` what is left", errNotEmpty, h.Timeout, flags)
 	}
 	return nil
 }

@@ -137,6 +137,7 @@ func (r *receiving) measure(site *site) error {
 }
 
 func (r *receiving) page(_ context.Context, cfg ui.Config) (webPage, error) {
+	cfg.Flags = r.o.Flags()
 	page, err := ui.New(r.o.Outbox, cfg)
 	return page, cli.Usage(err)
 }

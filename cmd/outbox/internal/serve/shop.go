@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/shop"
 )
 
@@ -90,7 +91,15 @@ func (r *shopFleet) run(ctx context.Context) error {
 	}
 	_ = r.shop.Run(ctx) // the first run cannot fail
 	r.beside.Wait()
-	return cmp.Or(r.stopped(ctx, began), unserved)
+	return cmp.Or(r.stopped(ctx, began, r.flags()), unserved)
+}
+
+// flags returns the flags that choose the relay's outboxes in a suggested command.
+func (r *shopFleet) flags() string {
+	if r.ShopFile == "" {
+		return r.only.Flags()
+	}
+	return " --config " + shell.Quote(r.ShopFile)
 }
 
 // connect checks the database of a relay without a shop file, as any relay does at its start.

@@ -58,7 +58,7 @@ func (r *shopFleet) page(ctx context.Context, cfg ui.Config) (page webPage, err 
 		page, r.closePage, err = shopPage(ctx, r.p, r.ShopFile, cfg)
 		return page, err
 	}
-	only := []ui.Member{{Name: r.file.Served[0].Name, Engine: r.only.Engine.Name, Outbox: r.only.Outbox}}
+	only := []ui.Member{{Name: r.file.Served[0].Name, Engine: r.only.Engine.Name, Outbox: r.only.Outbox, Flags: r.only.Flags()}}
 	page, err = ui.NewShop(func(context.Context) []ui.Member { return only }, cfg)
 	return page, cli.Usage(err)
 }

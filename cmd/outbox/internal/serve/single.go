@@ -116,6 +116,7 @@ func (s *single) measure(site *site) error {
 }
 
 func (s *single) page(_ context.Context, cfg ui.Config) (webPage, error) {
+	cfg.Flags = s.o.Flags()
 	page, err := ui.New(s.o.Outbox, cfg)
 	return page, cli.Usage(err)
 }
@@ -148,7 +149,7 @@ func (s *single) run(ctx context.Context) (err error) {
 			return err
 		}); err != nil {
 			if ctx.Err() != nil {
-				return s.stopped(ctx, began)
+				return s.stopped(ctx, began, s.o.Flags())
 			}
 			return err
 		}
@@ -162,7 +163,7 @@ func (s *single) run(ctx context.Context) (err error) {
 		return err
 	}
 	events.Flush() //nolint:contextcheck // it only logs
-	return s.stopped(ctx, began)
+	return s.stopped(ctx, began, s.o.Flags())
 }
 
 // warnOfInbox warns if receivers store ids in the outbox's inbox table and the flags say nothing about purging them.

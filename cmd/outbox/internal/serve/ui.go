@@ -201,6 +201,7 @@ func (s *uiServer) page(ctx context.Context, p *cli.Process, cfg ui.Config) (_ w
 	if err != nil {
 		return nil, nil, err
 	}
+	cfg.Flags = o.Flags()
 	page, err := ui.New(o.Outbox, cfg)
 	if err != nil {
 		o.Close()

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"bytes"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/need"
+)
+
+// The jq programs of the manual and the help work on the JSON of one outbox and on that of a shop.
+func TestJQRecipes(t *testing.T) {
+	t.Parallel()
+	jq := need.Program(t, "jq")
+	s := cmdtest.New(t)
+	s.Env["OUTBOX_PREFIX"] = "billing"
+	s.OK("", "migrate")
+	s.OK(`{"topic":"orders","key":"ann","type":"taken","data":{"cents":-3,"currency":"USD"}}`, "enqueue")
+	s.Refuse()
+
+	texts := []string{s.OK("", "status", "--help"), s.OK("", "edit", "--help")}
+	pages, _ := filepath.Glob("../../docs/*/*.md")
+	for _, page := range pages {
+		texts = append(texts, cmdtest.ReadFile(t, page))
+	}
+	recipes := regexp.MustCompile(`\bjq (?:-r )?('[^']+'|\.\S+)`).FindAllStringSubmatch(strings.Join(texts, "\n"), -1)
+	if len(recipes) < 8 {
+		t.Fatalf("found %d programs, want at least 8", len(recipes))
+	}
+	for name, m := range hintModes(t, s.Env["OUTBOX_DSN"], "", "") {
+		run := func(stdin, line string) string { return m.OK(stdin, slices.Concat(strings.Fields(line), m.flags)...) }
+		for _, recipe := range recipes {
+			program, export := strings.Trim(recipe[1], "'"), "parked --json --payload"
+			if strings.Contains(program, "oldest_seconds") {
+				export = "status --json"
+			}
+			filter := exec.CommandContext(t.Context(), jq, "-r", program)
+			filter.Stdin = strings.NewReader(run("", export))
+			out, err := filter.CombinedOutput()
+			got, want := string(bytes.TrimSpace(out)), `^[\d.]+$`
+			switch {
+			case err != nil:
+			case strings.Contains(program, "@csv"):
+				want = `^"[-0-9a-f]{36}","ann",-3$`
+			case strings.Contains(program, "data_base64"):
+				got, want = run(got, "edit --dry-run"), "^0 messages would be edited" // the old payload is still in place
+			case strings.Contains(program, ".data."):
+				got, want = run(got, "edit --dry-run"), "^1 message would be edited"
+			}
+			if err != nil || !regexp.MustCompile(want).MatchString(got) {
+				t.Errorf("%s: jq '%s' gives %q (%v), want %s", name, program, got, err, want)
+			}
+		}
+	}
+}
+
+// A search that finds nothing suggests no command that destroys data.
+func TestFindWithoutHitSuggestsNoErase(t *testing.T) {
+	hides(t, cmdtest.Migrated(t).Says(cli.ExitOK, "find --key order-42", "must match exactly"), "erase")
+}
