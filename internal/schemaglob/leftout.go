@@ -7,6 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // LeftOut names the schemas that match the pattern and have no outbox, with the remedy. It
@@ -36,5 +37,6 @@ func LeftOut(ctx context.Context, d dialect.Dialect, db dialect.DB, pattern, pre
 		list += fmt.Sprintf(" and %d more", len(all)-most)
 	}
 	return fmt.Sprintf("the pattern leaves out %s, where the user sees no table %q: "+
-		"run `outbox migrate --dsn DSN --schema NAME`, apply the grants, or narrow the pattern", list, prefix+"_meta"), nil
+		"run `outbox migrate --dsn DSN --schema NAME%s`, apply the grants, or narrow the pattern",
+		list, prefix+"_meta", shell.Selector(dialect.Tables{Prefix: prefix})), nil
 }

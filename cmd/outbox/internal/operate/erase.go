@@ -116,7 +116,7 @@ func eraseAdvice(all []scope.Outcome) (text string, _ error) {
 		text += "An erased dead message cannot be requeued, and may hold its key back until you discard it.\n"
 	}
 	if text != "" {
-		text += "`outbox find --key` lists the ids for `outbox discard --id`.\n"
+		text += "With the same outbox and key, find lists the ids for discard --id.\n"
 	}
 	if slices.ContainsFunc(all, func(o scope.Outcome) bool { return o.State == statusreport.Moved }) {
 		text += "A moved outbox is not erased: erase where it went, and drop its old tables.\n"

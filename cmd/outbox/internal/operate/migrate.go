@@ -14,7 +14,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
@@ -175,14 +174,14 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 	if len(installed.Created) > 0 {
 		fmt.Fprintf(&b, "created the routines %s\n", list(installed.Created))
 		if len(applied) < len(o.Schema()) {
-			b.WriteString(shell.Address("if you use the roles, apply the output of `outbox schema --grants` again\n", shell.Selector(o.Tables())))
+			b.WriteString(o.Address("if you use the roles, apply the output of `outbox schema --grants` again\n"))
 		}
 	}
 	for _, problem := range repaired {
 		fmt.Fprintf(&b, "repaired: %s\n", cli.Printable(problem))
 	}
 	for _, warning := range warnings {
-		fmt.Fprintf(&b, "warning: %s\n", cli.Printable(warning))
+		fmt.Fprintf(&b, "warning: %s\n", cli.Printable(o.Address(warning)))
 	}
 	return scope.Reply{JSON: result, Text: b.String(), Weight: len(applied) + len(routines) + len(repaired) + len(warnings)}, nil
 }
