@@ -40,6 +40,7 @@ func TestJQRecipes(t *testing.T) {
 			if strings.Contains(program, "oldest_seconds") {
 				export = "status --json"
 			}
+			program = strings.Replace(program, dumped, "2100-01-01T00:00:00", 1)
 			filter := exec.CommandContext(t.Context(), jq, "-r", program)
 			filter.Stdin = strings.NewReader(run("", export))
 			out, err := filter.CombinedOutput()
@@ -48,6 +49,8 @@ func TestJQRecipes(t *testing.T) {
 			case err != nil:
 			case strings.Contains(program, "@csv"):
 				want = `^"[-0-9a-f]{36}","ann",-3$`
+			case strings.Contains(program, "--id="):
+				want = `^--id=[-0-9a-f]{36}$`
 			case strings.Contains(program, "data_base64"):
 				got, want = run(got, "edit --dry-run"), "^0 messages would be edited" // the old payload is still in place
 			case strings.Contains(program, ".data."):
@@ -57,6 +60,38 @@ func TestJQRecipes(t *testing.T) {
 				t.Errorf("%s: jq '%s' gives %q (%v), want %s", name, program, got, err, want)
 			}
 		}
+	}
+}
+
+// dumped is the time of the application's own dump in docs/operate/backups.md.
+const dumped = "2026-01-31T03:00:00"
+
+// After the restore of an application's own dump, exactly the jobs that waited at the dump run again.
+func TestRecipeRepeatsJobsThatWaitedAtTheDump(t *testing.T) {
+	jq := need.Program(t, "jq")
+	page := cmdtest.ReadFile(t, "../../docs/operate/backups.md")
+	recipe := regexp.MustCompile(`outbox (find .*) > ran.json\s+jq -r '(.*)' ran.json \|\s+xargs -r outbox (.*)`).FindStringSubmatch(page)
+	if recipe == nil {
+		t.Fatal("the page lacks the recipe")
+	}
+	s := cmdtest.New(t)
+	s.Env["OUTBOX_PREFIX"] = "jobs"
+	s.OK("", "migrate")
+	s.EnqueueKeys("jobs", 1, "finished", "waited", "newer")
+	s.Deliver()
+	justBefore := "unixepoch('" + dumped + "') * 1000000 - 1"
+	execSQL(s, "UPDATE jobs_done SET created_at = "+justBefore+" + (key = 'newer')",
+		"UPDATE jobs_done SET done_at = created_at - 60000000 WHERE key = 'finished'")
+
+	filter := exec.CommandContext(t.Context(), jq, "-r", recipe[2])
+	filter.Stdin = strings.NewReader(s.OK("", strings.Fields(recipe[1])...))
+	ids, err := filter.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.OK("", strings.Fields(recipe[3]+" "+string(ids))...)
+	if got := s.Deliver(); len(got) != 1 || got[0].Subject != "waited" {
+		t.Errorf("the recipe repeats %+v, want only the job that waited", got)
 	}
 }
 

@@ -35,7 +35,7 @@ func (tx XormTx) end(commitOrRollback func() error) error {
 func BeginXorm(engine *xorm.Engine) consumer.Begin[XormTx] {
 	return func(ctx context.Context, _ *sql.DB, opts *sql.TxOptions) (XormTx, outbox.Tx, error) {
 		session := engine.NewSession().Context(ctx)
-		if err := session.BeginTx(opts); err != nil { // xorm 1.3 has only Begin()
+		if err := session.BeginTx(opts); err != nil { // older versions, such as 1.4, have only Begin()
 			return XormTx{}, nil, errors.Join(err, session.Close())
 		}
 		tx := XormTx{session.Tx().Tx, session}
