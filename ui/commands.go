@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"html/template"
 	"regexp"
 	"strings"
@@ -18,16 +19,13 @@ func placeOf(box *outbox.Outbox, flags string) shell.Place {
 	return place
 }
 
-// place returns how a command line reaches m. One OUTBOX_DSN cannot stand for all members, and a command
-// that relied on it might change the wrong outbox.
+// place returns how a command line reaches m. Without flags, it relies on OUTBOX_CONFIG.
 func (m Member) place() shell.Place {
-	switch {
-	case m.Outbox == nil:
-		return shell.Place{Engine: m.Engine, Flags: strings.TrimRight(" "+m.Flags, " ")}
-	case m.Flags == "":
-		return placeOf(m.Outbox, shell.AnyDSN+shell.Selector(m.Outbox.Tables()))
+	flags := cmp.Or(strings.TrimSpace(m.Flags), "--outbox "+shell.Quote(m.Name))
+	if m.Outbox == nil {
+		return shell.Place{Engine: m.Engine, Flags: " " + flags}
 	}
-	return placeOf(m.Outbox, m.Flags)
+	return placeOf(m.Outbox, flags)
 }
 
 // commandLine returns the line that runs a command on the outbox at place.

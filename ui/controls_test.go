@@ -262,7 +262,7 @@ func TestShopShowsPauses(t *testing.T) {
 	c := client{t, uitest.NewShop(t, ui.Config{Token: token}, ui.Member{Name: "a", Outbox: paused}, ui.Member{Name: "b", Outbox: stuck}, ui.Member{Name: "c", Outbox: uitest.NewBox(t, 1)}), "jo"}
 	c.sees(c.lists("/", "b stuck, a paused, c ok"), "topic &#34;invoices&#34;: paused", "Shelved messages: 3")
 	text := c.get("/outboxes/b/act/pause?all=1")
-	c.sees(text, "outbox pause --dsn DSN --all")
+	c.sees(text, "outbox pause --outbox b --all")
 	if status, h, _ := c.ask(http.MethodPost, "/outboxes/b/act/pause", "why=x&order="+orderField.FindStringSubmatch(text)[1]); h.Get("Location") != "/outboxes/b/controls?done" {
 		t.Fatalf("the pause: status %d and Location %q", status, h.Get("Location"))
 	}

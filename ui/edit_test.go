@@ -169,7 +169,7 @@ func TestEditKeepsStateAndTime(t *testing.T) {
 	for _, state := range []string{outbox.Held, outbox.Shelved, outbox.Scheduled} {
 		path := c.link(c.get(fmt.Sprintf("/outboxes/a/parked/%d?payload=1", firstIn(t, box, state).Pos)), "Edit…")
 		text := c.posts(path, c.draft(path, "42"), http.StatusOK)
-		c.sees(text, "Edit 1 message?", "same state and due time", "outbox edit --dsn DSN --id ")
+		c.sees(text, "Edit 1 message?", "same state and due time", "outbox edit --outbox a --id ")
 		c.misses(text, "requeued", "earlier try")
 		c.posts("/outboxes/a/act/edit", "why=typo&order="+orderField.FindStringSubmatch(text)[1], http.StatusSeeOther)
 		if got := firstIn(t, box, state).Payload; string(got) != "42" {

@@ -25,8 +25,8 @@ type Member struct {
 	Engine string
 	// Outbox is the outbox. The page takes its number of lanes from the database.
 	Outbox *outbox.Outbox
-	// Flags choose the outbox in the commands that the page suggests; see Config.Flags. Default: "--dsn DSN",
-	// for the operator to fill in, with the outbox's --schema and --prefix.
+	// Flags choose the outbox in the commands that the page suggests; see Config.Flags. Default: --outbox with
+	// Name, for a shell whose OUTBOX_CONFIG names a shop file with that outbox.
 	Flags string
 	// Err says why Outbox is nil.
 	Err error

@@ -109,7 +109,7 @@ func TestShopPages(t *testing.T) {
 func TestShopActsOnOneOutbox(t *testing.T) {
 	a, _ := uitest.StuckBox(t)
 	b, _ := uitest.StuckBox(t)
-	members := []ui.Member{{Name: "eu/a?", Outbox: a}, {Name: "b", Outbox: b, Flags: "--outbox b"}}
+	members := []ui.Member{{Name: "eu/a?", Outbox: a}, {Name: "b", Outbox: b}}
 	c := client{t, uitest.NewShop(t, ui.Config{Token: token}, members...), "maria"}
 	const inA, inB = "/outboxes/eu:a%3F/act/discard", "/outboxes/b/act/discard"
 	for _, path := range []string{"/", "/find", inA} {

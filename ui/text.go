@@ -39,7 +39,7 @@ var functions = template.FuncMap{
 	"field":    field,
 	"keyQuery": keyQuery,
 	"short":    short,
-	"fitIDs":   func(size int, flags string) string { return selection.FitIDs(flags, size) },
+	"forTable": selection.ForTable,
 	"rfc3339":  func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 }
 

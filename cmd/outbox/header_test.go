@@ -80,6 +80,9 @@ func TestMalformedHeaderSelectsNothing(t *testing.T) {
 			s.Fails(cli.ExitUsage, "", append(strings.Fields(line), "--header", header), want)
 		}
 	}
+	for _, line := range []string{"parked", "find --state published", "find --state discarded", "requeue", "discard --state any", "undo", "replay"} {
+		s.Says(cli.ExitOK, line+" --header tenant=acme,region=eu", "a header must match exactly")
+	}
 	s.Says(cli.ExitUsage, "discard --state any --header tenant=acme --header tenant=zeta", "has a second value")
 	s.Says(cli.ExitUsage, "find --key k0 --header tenant=zeta", "are for --state published, expired or discarded")
 	s.Says(cli.ExitUsage, "requeue --payload-file - --header tenant=zeta --id "+someID, "leave out --limit and the other filters")
@@ -94,12 +97,12 @@ func TestAuditTableShortensIDs(t *testing.T) {
 	for range 1200 {
 		ids = append(ids, "--id", uuid.NewString())
 	}
-	for _, n := range []int{40, 1200} {
+	for _, n := range []int{10, 40, 1200} {
 		s.OK("", append([]string{"discard", "--topic", "orders"}, ids[:2*n]...)...)
 	}
 	table := s.OK("", "audit")
-	for _, want := range []string{"(40 ids) --id " + ids[1], "(1200 ids) --id " + ids[1], "… --topic orders"} {
-		if !strings.Contains(table, want) || len(table) > 1000 {
+	for _, want := range []string{strings.Join(ids[:2*10], " "), "(40 ids) --id " + ids[1], "(1200 ids) --id " + ids[1], "… --topic orders"} {
+		if !strings.Contains(table, want) || len(table) > 3000 {
 			t.Errorf("the table is\n%s\nwant a short one with %q", table, want)
 		}
 	}

@@ -236,6 +236,11 @@ func collectHints(modes map[string]*hintMode, retry uuid.UUID, want ...string) {
 	for name, m := range modes {
 		m.crawlCommand()
 		m.expect(name+", on the page", append(want, "parked --state retry", "discard --id", "requeue", "undo", "replay", "find", "move")...)
+		for command := range m.commands {
+			if name == "OUTBOX_CONFIG" && strings.Contains(command, "--config") {
+				m.T.Errorf("`%s` overrides the operator's own OUTBOX_CONFIG", command)
+			}
+		}
 		ofPage := maps.Clone(m.commands)
 		clear(m.commands)
 
@@ -259,8 +264,9 @@ func TestHintsRun(t *testing.T) {
 
 	cfg, embedded := ui.Config{Token: uitest.Token}, hintModes(t, dsn, "", "")
 	for name, page := range map[string]http.Handler{
-		"OUTBOX_DSN": uitest.NewPage(t, box, cfg),
-		"--dsn":      uitest.NewShop(t, cfg, ui.Member{Name: "in no file", Outbox: box}),
+		"OUTBOX_DSN":    uitest.NewPage(t, box, cfg),
+		"OUTBOX_CONFIG": uitest.NewShop(t, cfg, ui.Member{Name: "a", Outbox: box}),
+		"--dsn":         uitest.NewShop(t, cfg, ui.Member{Name: "in no file", Outbox: box, Flags: "--dsn DSN --prefix billing"}),
 	} {
 		server := httptest.NewServer(page)
 		m := embedded[name]
@@ -315,5 +321,31 @@ func TestHintToMigrateRuns(t *testing.T) {
 			m.runAll(name)
 			m.OK("", append([]string{"status"}, m.flags...)...)
 		}
+	}
+}
+
+func TestHintsHideWhatMayBeAPassword(t *testing.T) {
+	for _, rest := range []string{"?_pragma=key(secret)", ";Password=secret", "#secret"} {
+		said := cmdtest.With(t, nil).Run(nil, "status", "--dsn", "sqlite:"+filepath.Join(t.TempDir(), "none.db")+rest)
+		if hint := inText.FindString(said.Err); hint != "`outbox migrate --dsn DSN`" {
+			t.Errorf("with %s, the hint is %q: %v", rest, hint, said)
+		}
+	}
+}
+
+// A relay's log and its page suggest commands for the relay's own database.
+func TestHintsOfARelayRun(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a")
+	dsn := s.Env["OUTBOX_DSN"]
+	if log := s.Refuse("--dsn", dsn).Err; !strings.Contains(log, "outbox parked --state dead --dsn ") {
+		t.Errorf("the log's hint lacks --dsn:\n%s", log)
+	}
+
+	s.Env["OUTBOX_UI_TOKEN"] = uitest.Token
+	base, _, _ := serving(t, s, "--sleep", "1m", "--http", "127.0.0.1:0")
+	page := pageText(t, base+"/outboxes/default/act/requeue?state=dead")
+	if !strings.Contains(page, "outbox requeue --prefix outbox --state dead") {
+		t.Errorf("the page's command needs a shop file:\n%s", page)
 	}
 }

@@ -36,5 +36,10 @@ func FitIDs(flags string, size int) string {
 	return strings.TrimSpace(count + all + ids[:kept*idFlag] + "… " + rest)
 }
 
-// TableFlags is the size to which a table of the audit log fits a list of ids.
-const TableFlags = 160
+// ForTable returns flags for a table of the audit log. It shortens a list of more than ten ids.
+func ForTable(flags string) string {
+	if strings.Count(flags, "--id ") <= 10 {
+		return flags
+	}
+	return FitIDs(flags, 4*idFlag)
+}

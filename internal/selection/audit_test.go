@@ -29,7 +29,7 @@ func TestFitIDs(t *testing.T) {
 		"one id":         {ids(1) + long, ids(1) + long},
 		"ids in a value": {"--key '" + ids(9) + "'", "--key '" + ids(9) + "'"},
 	} {
-		if got := selection.FitIDs(c.flags, selection.TableFlags); got != c.want {
+		if got := selection.FitIDs(c.flags, 160); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

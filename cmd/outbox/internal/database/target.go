@@ -76,7 +76,7 @@ func (t *Target) Place(e Engine) shellword.Place {
 	flags := shellword.Selector(tables)
 	switch {
 	case !t.dsnByFlag, t.InShop:
-	case e.File != nil && !strings.ContainsAny(t.DSN, "?@"):
+	case e.File != nil && !strings.ContainsAny(t.DSN, "?@;=#"):
 		flags = " --dsn " + shellword.Quote(t.DSN) + flags
 	default:
 		flags = shellword.AnyDSN + flags

@@ -31,7 +31,7 @@ undo, replay, skip, reread, purge, erase, pause, resume, pace, expire, takeover 
 of partitions. What relays do by themselves is not listed. An action without an end is
 still running or its process died, so it is unknown how much it changed.
 
-The table shortens a long list of ids, and --json has all that the log has: about 45
+The table shortens a list of over ten ids. --json has all that the log has: about 45
 for each action, and the number of all. The log never has the value of a --header.` + scope.Help,
 	Examples: `
   outbox audit --limit 20`,
@@ -105,7 +105,7 @@ func audit(ctx context.Context, p *cli.Process, o *database.Opened, before int64
 		if !counts(a.Action) {
 			changed = "-"
 		}
-		flags := selection.FitIDs(a.Selection, selection.TableFlags)
+		flags := selection.ForTable(a.Selection)
 		r.Rows = append(r.Rows, []string{
 			a.BegunAt.UTC().Format(time.RFC3339), short(a.Who, 40), a.Action, changed, ended, short(flags, 60), cmp.Or(short(a.Why, 60), "-"),
 		})

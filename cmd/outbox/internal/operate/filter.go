@@ -53,6 +53,14 @@ func (f *filterFlags) headers(fs *flag.FlagSet, condition string) {
 	})
 }
 
+// headerHint ends the text for a filter that has selected nothing.
+func headerHint(f outbox.Filter) string {
+	if len(f.Headers) == 0 {
+		return ""
+	}
+	return "; a header must match exactly, and each needs its own --header"
+}
+
 // incident defines the flags that select by the error and by the time of the enqueue. Each usage begins with condition.
 func (f *filterFlags) incident(fs *flag.FlagSet, condition string) {
 	errBoth := errors.New("give either --error or --exact-error")

@@ -174,7 +174,7 @@ func findStateJob(f *doneFlags, limit int, payload, asJSON bool) scope.Job {
 		state, find = outbox.Discarded, (*outbox.Outbox).FindDiscarded
 	}
 	j.Long = true
-	j.End = scope.IfNoRows("no " + state + " message matches")
+	j.End = scope.IfNoRows("no " + state + " message matches" + headerHint(f.Filter))
 	j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 		ids, total, err := find(o.Outbox, ctx, f.filter(), limit)
 		if err != nil {
@@ -201,7 +201,7 @@ func findStateJob(f *doneFlags, limit int, payload, asJSON bool) scope.Job {
 func findPublishedJob(f *doneFlags, opts outbox.FindOptions, payload, asJSON bool) scope.Job {
 	j := listJob(payload, asJSON)
 	j.Long = true
-	j.End = scope.IfNoRows("no published message matches; they are listed only until they are purged")
+	j.End = scope.IfNoRows("no published message matches; they are listed only until they are purged" + headerHint(f.Filter))
 	opts.Payload = payload
 	if opts.After != "" {
 		j.Position = "after"

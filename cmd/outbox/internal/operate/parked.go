@@ -68,7 +68,7 @@ It takes the filters of discard. Ready messages are not parked, so --state any a
 			}
 			j := scope.Job{
 				List:   []string{"POS", "ID", "STATE", "KEY", "TOPIC", "TYPE", "ATTEMPTS", "DUE IN", "PARKED AT", "REASON"},
-				AsJSON: *asJSON, End: scope.IfNoRows("nothing is parked that matches"),
+				AsJSON: *asJSON, End: scope.IfNoRows("nothing is parked that matches" + headerHint(f.Filter)),
 				Long: len(f.Headers) > 0,
 				Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 					return parked(ctx, p, o, f.Filter, *after, *limit, *payload)

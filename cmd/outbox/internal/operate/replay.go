@@ -103,6 +103,7 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 	if byDefault && !f.All && opts.Resume == "" {
 		r.whyNone = ": without --state only published ones are selected; see also --state discarded and --state expired"
 	}
+	r.whyNone += headerHint(f)
 	onlyPublished := byDefault || slices.Equal(f.States, []string{outbox.Published})
 	needsCount := opts.DryRun || opts.Limit > 0 || p.Progress().Visible()
 	run := r.replaySelection

@@ -114,7 +114,7 @@ func changeSetup(
 					return scope.Reply{}, err
 				}
 				defer selection.Close() //nolint:errcheck // it only removes a temporary file
-				r := repair{selection: selection, by: by, dryRun: *dryRun, done: done, split: len(f.States) > 1, whyNone: o.Address(whyNone(f.Filter, done))}
+				r := repair{selection: selection, by: by, dryRun: *dryRun, done: done, split: len(f.States) > 1, whyNone: o.Address(whyNone(f.Filter, done)) + headerHint(f.Filter)}
 				if done == "discarded" && r.split {
 					r.notes = scheduledNotes(selection)
 				}

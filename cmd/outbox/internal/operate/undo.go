@@ -64,7 +64,7 @@ interrupted, run it again. --since and --until select by the time of the discard
 					return scope.Reply{}, err
 				}
 				defer selection.Close() //nolint:errcheck // it only removes a temporary file
-				whyNone := o.Address(": `outbox find --state discarded` lists the discarded ones")
+				whyNone := o.Address(": `outbox find --state discarded` lists the discarded ones") + headerHint(f.Filter)
 				return repair{selection: selection, by: by, dryRun: *dryRun, done: "recovered", whyNone: whyNone}.run(ctx, p, o)
 			}})
 		}

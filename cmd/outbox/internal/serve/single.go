@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"io"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -122,7 +123,7 @@ func (s *single) page(_ context.Context, cfg ui.Config) (webPage, error) {
 }
 
 func (s *single) run(ctx context.Context) (err error) {
-	events := relay.NewLog(s.o.Outbox, relay.LogConfig{Logger: s.logger, Keys: s.LogKeys})
+	events := relay.NewLog(s.o.Outbox, relay.LogConfig{Logger: s.logger, Keys: s.LogKeys, Flags: strings.TrimSpace(s.o.Flags())})
 	if s.site == nil && s.traces != nil {
 		s.observer, err = telemetry.New(s.telemetry(s.Publish)) //nolint:contextcheck // metrics belong to no request
 		if err != nil {

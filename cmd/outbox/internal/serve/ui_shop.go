@@ -116,7 +116,10 @@ func (l *pageList) refresh(ctx context.Context) {
 }
 
 func (l *pageList) forPage(m scope.Member) ui.Member {
-	one := ui.Member{Name: m.Name, Engine: m.Server.Engine.Name, Flags: l.scope.Place(m).Flags, Err: cmp.Or(m.Err, m.Server.Exists())}
+	one := ui.Member{Name: m.Name, Engine: m.Server.Engine.Name, Err: cmp.Or(m.Err, m.Server.Exists())}
+	if l.scope.Config != l.p.Getenv("OUTBOX_CONFIG") { // otherwise operators have that variable too, perhaps with another path
+		one.Flags = l.scope.Place(m).Flags
+	}
 	if one.Err != nil {
 		return one
 	}
