@@ -259,6 +259,9 @@ func TestHintsRun(t *testing.T) {
 	box := billingBox(t, dsn, "")
 	retry := trouble(t, box)
 	execOn(t, dsn, "UPDATE billing_parked SET created_at = created_at - 86400000000")
+	if err := uitest.Operator(t, box, "the relays ignore it").Pace(t.Context(), outbox.Scope{Topic: "other"}, 5); err != nil {
+		t.Fatal(err)
+	}
 	modes := hintModes(t, dsn, "", "")
 	collectHints(modes, retry)
 

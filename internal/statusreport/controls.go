@@ -23,6 +23,7 @@ type Controls struct {
 	Stranded bool
 	Backlogs Backlogs
 
+	hasGrants bool
 	explained map[outbox.Wait]bool     // the keys have no age
 	failing   map[string]time.Duration // by topic; see [Backlogs.failingAge]
 }
@@ -38,6 +39,7 @@ func ReadControls(ctx context.Context, o *outbox.Outbox, s outbox.Stats, waits W
 	if err != nil {
 		return c, err
 	}
+	c.hasGrants = hasGrants(o)
 	c.Backlogs = readBacklogs(ctx, o, s)
 	relays, err := o.Relays(ctx)
 	served := err != nil || isServed(ctx, o, relays, readNoControls(c.Obedience)) // in doubt, assume that a relay runs
@@ -74,7 +76,7 @@ func (c Controls) Warnings() (list []string) {
 		}
 	}
 	if len(c.List) > 0 && len(c.Unaware) > 0 {
-		list = append(list, WillNotObey(c.Obedience))
+		list = append(list, willNotObey(c.Obedience, c.hasGrants))
 	}
 	if len(c.List) > 0 && len(c.Pending) > 0 && c.Changed > slowToConfirm {
 		list = append(list, fmt.Sprintf("%s did not confirm the change of %s ago, and may not follow it: see the log, and restart a relay that hangs",
@@ -87,11 +89,20 @@ func (c Controls) Warnings() (list []string) {
 }
 
 // WillNotObey describes the relays of [outbox.Obedience.Unaware], and the remedy.
-func WillNotObey(ob outbox.Obedience) string {
+func WillNotObey(o *outbox.Outbox, ob outbox.Obedience) string {
+	return willNotObey(ob, hasGrants(o))
+}
+
+// hasGrants reports whether `outbox schema --grants` prints anything for the engine of o.
+func hasGrants(o *outbox.Outbox) bool { return engine.Of(o).Granter != nil }
+
+func willNotObey(ob outbox.Obedience, hasGrants bool) string {
 	var parts []string
 	if owners := readNoControls(ob); len(owners) > 0 {
-		parts = append(parts, Relays(owners)+" will not obey pauses, paces or deadlines: upgrade or stop a relay of an older release; "+
-			"for one of this release, apply `outbox schema --grants` again if you use the roles, and give it 30 seconds")
+		parts = append(parts, Relays(owners)+" will not obey pauses, paces or deadlines: upgrade or stop a relay of an older release")
+		if hasGrants {
+			parts = append(parts, "for one of this release, apply `outbox schema --grants` again, and give it 30 seconds")
+		}
 	}
 	if len(ob.NoDestination) > 0 {
 		parts = append(parts, Relays(ob.NoDestination)+" cannot tell where messages go, and will not obey a control by destination: "+control.NoDestinationRemedy)

@@ -146,7 +146,7 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 		now.Obedience, err = obedience(ctx, o, at)
 	}
 	if err == nil && len(now.Unaware) > 0 {
-		warnings = append(warnings, statusreport.WillNotObey(now.Obedience))
+		warnings = append(warnings, statusreport.WillNotObey(o.Outbox, now.Obedience))
 	}
 	if !a.lifted {
 		doubts := statusreport.Doubts(ctx, o.Outbox, c.Scope)
