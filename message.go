@@ -210,10 +210,10 @@ func (o *Outbox) headers(ctx context.Context, own map[string]string) (string, er
 		return "{}", nil
 	}
 	for name, value := range all {
-		if !validHeaderName(name) {
+		if !frozen.ValidHeaderName(name) {
 			return "", &InvalidError{Field: "headers", Reason: fmt.Sprintf("name %q: use visible ASCII characters other than the colon", text.Clip(name, longestShown))}
 		}
-		if !utf8.ValidString(value) || strings.ContainsAny(value, "\r\n\x00") {
+		if !frozen.ValidHeaderValue(value) {
 			return "", &InvalidError{Field: "headers", Reason: fmt.Sprintf("value of %q: use UTF-8 without CR, LF and NUL, for example by encoding it as base64", text.Clip(name, longestShown))}
 		}
 	}
@@ -225,15 +225,6 @@ func (o *Outbox) headers(ctx context.Context, own map[string]string) (string, er
 		return "", &InvalidError{Field: "headers", Reason: fmt.Sprintf("have %d bytes as JSON, the limit is %d: shorten them or raise Limits.Headers", len(encoded), o.limits.Headers)}
 	}
 	return string(encoded), nil
-}
-
-func validHeaderName(name string) bool {
-	for i := range len(name) {
-		if c := name[i]; c <= ' ' || c >= 0x7f || c == ':' {
-			return false
-		}
-	}
-	return name != ""
 }
 
 func checkText(field, value string, most int) error {

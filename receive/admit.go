@@ -141,7 +141,7 @@ func fitHeaders(headers map[string]string) map[string]string {
 	fitted := make(map[string]string, len(headers)+2)
 	var escaped []string
 	for name, value := range headers {
-		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }) {
+		if !frozen.ValidHeaderName(name) {
 			name = cmp.Or(strings.ReplaceAll(cloudevents.Escape(name), ":", "%3A"), "%")
 		}
 		fitted[name] = fitValue(value)
@@ -158,7 +158,7 @@ func fitHeaders(headers map[string]string) map[string]string {
 }
 
 func fitValue(s string) string {
-	if !utf8.ValidString(s) || strings.ContainsAny(s, "\r\n\x00") {
+	if !frozen.ValidHeaderValue(s) {
 		return cloudevents.Escape(s)
 	}
 	return s

@@ -2,10 +2,27 @@ package frozen
 
 import (
 	"maps"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/internal/timestamp"
 )
+
+// ValidHeaderName reports whether a message may have a header of this name: visible ASCII without a colon.
+func ValidHeaderName(name string) bool {
+	for i := range len(name) {
+		if c := name[i]; c <= ' ' || c >= 0x7f || c == ':' {
+			return false
+		}
+	}
+	return name != ""
+}
+
+// ValidHeaderValue reports whether a header may have this value: UTF-8 without CR, LF and NUL.
+func ValidHeaderValue(value string) bool {
+	return utf8.ValidString(value) && !strings.ContainsAny(value, "\r\n\x00")
+}
 
 // ReplayOfHeader is the header of a message that an operator has replayed under a new id. It holds the original id.
 const ReplayOfHeader = "replayof"

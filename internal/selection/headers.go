@@ -3,7 +3,8 @@ package selection
 import (
 	"errors"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/outbox-suite/outbox/internal/frozen"
 )
 
 // ParseHeader parses a filter's header in the form NAME=VALUE. The error's text lacks its subject, the header.
@@ -17,15 +18,14 @@ func ParseHeader(text string) (name, value string, err error) {
 
 // CheckHeader returns an error if a filter cannot have the header. The error's text lacks its subject, and never has the value.
 func CheckHeader(name, value string) error {
-	notInName := func(r rune) bool { return r <= ' ' || r > '~' || r == ':' || r == '=' }
 	switch {
 	case name == "":
 		return errors.New("has no name: give one such as tenant=acme")
-	case strings.ContainsFunc(name, notInName):
+	case !frozen.ValidHeaderName(name) || strings.Contains(name, "="):
 		return errors.New("has an invalid name: use visible ASCII without a colon, as in tenant=acme")
 	case value == "": // an unset variable would select the messages that lack the header
 		return errors.New("has an empty value: give one such as tenant=acme")
-	case !utf8.ValidString(value) || strings.ContainsAny(value, "\r\n\x00"):
+	case !frozen.ValidHeaderValue(value):
 		return errors.New("has an invalid value: use UTF-8 without line breaks")
 	}
 	return nil
