@@ -52,7 +52,7 @@ func consumerJSON(c statusreport.Consumer) *consumerReport {
 }
 
 // consumerRows returns a consumer's rows in the status.
-func consumerRows(c statusreport.Consumer, s counted, flags string) [][]string {
+func consumerRows(c statusreport.Consumer, s counted, place shell.Place) [][]string {
 	if c.Unknown != "" {
 		return [][]string{{"receivers", "unknown: " + cli.Printable(c.Unknown)}}
 	}
@@ -78,7 +78,7 @@ func consumerRows(c statusreport.Consumer, s counted, flags string) [][]string {
 	for _, r := range c.Latest() {
 		text := fmt.Sprintf("%s, from %s, seen %s ago", r.State(), cli.Printable(cmp.Or(r.Source, "a producer's relay")), cli.Age(r.Seen))
 		if r.Failure != "" {
-			text += ": " + cli.Printable(shell.Address(r.Failure, flags))
+			text += ": " + cli.Printable(place.Address(r.Failure))
 		}
 		rows = append(rows, []string{"receiver " + cli.Printable(r.Owner), text})
 	}
@@ -89,10 +89,10 @@ func consumerRows(c statusreport.Consumer, s counted, flags string) [][]string {
 		rows = append(rows, []string{"FULL", cli.Printable(c.AtLimit)})
 	}
 	if c.Stall != "" {
-		rows = append(rows, []string{"STALLED", cli.Printable(shell.Address(c.Stall, flags))})
+		rows = append(rows, []string{"STALLED", cli.Printable(place.Address(c.Stall))})
 	}
 	for _, loss := range c.Losses {
-		rows = append(rows, []string{"LOST", cli.Printable(shell.Address(loss.Finding(), flags))})
+		rows = append(rows, []string{"LOST", cli.Printable(place.Address(loss.Finding()))})
 	}
 	return rows
 }

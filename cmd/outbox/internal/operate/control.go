@@ -154,7 +154,7 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 		tellOthersIf(ctx, p, o, a.note != "" || len(doubts) > 0) // nothing to lift, or no message is known to match
 	}
 	for i, warning := range warnings {
-		warnings[i] = address(o, warning)
+		warnings[i] = o.Address(warning)
 		if c.outboxes.IsShop() {
 			r.State, lines = statusreport.Warning, append(lines, warnings[i])
 		} else {

@@ -4,7 +4,6 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
-	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -62,12 +61,7 @@ func controlNotes(s counted, c statusreport.Controls, warnings []string) (notes 
 func controlWarnings(o *database.Opened, c statusreport.Controls) []string {
 	list := []string{}
 	for _, warning := range c.Warnings() {
-		list = append(list, address(o, warning))
+		list = append(list, o.Address(warning))
 	}
 	return list
-}
-
-// address is like [database.Opened.Address], but also completes the commands that take no shop file.
-func address(o *database.Opened, text string) string {
-	return o.Address(shell.Address(text, shell.Selector(o.Tables())))
 }

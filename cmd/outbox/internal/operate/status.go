@@ -321,7 +321,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	for _, h := range r.Owners {
 		rows = append(rows, []string{"lanes of " + cli.Printable(h.Owner), strings.Trim(fmt.Sprint(h.Lanes), "[]")})
 	}
-	rows = slices.Concat(rows, relays, consumerRows(consumer, s, o.Flags()))
+	rows = slices.Concat(rows, relays, consumerRows(consumer, s, o.Place()))
 	var others string
 	r.Others, others = o.Neighbors(ctx)
 	if others != "" {
