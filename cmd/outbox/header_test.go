@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
-// withTenants returns an outbox with three ready messages of the tenant acme, of which one is in the region eu, and two of zeta.
+// withTenants returns an outbox with five ready messages: three of acme and two of zeta. Each tenant has one in the region eu.
 func withTenants(t *testing.T) *cmdtest.Shell {
 	t.Helper()
 	s := cmdtest.Migrated(t)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"html"
-	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -116,23 +115,11 @@ func (m *hintMode) crawl(base string) {
 	}
 }
 
+// pageText gets a page as a logged-in operator.
 func pageText(t *testing.T, url string) string {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.SetBasicAuth("jo", uitest.Token)
-	answer, err := http.DefaultClient.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
+	_, text := get(t, strings.Replace(url, "//", "//jo:"+uitest.Token+"@", 1))
+	return text
 }
 
 // crawlCommand is like crawl for the page of outbox ui.

@@ -10,7 +10,7 @@ func (t *Tables) Checking(headers map[string]string) *Tables {
 	return &checking
 }
 
-// hasHeaders reports whether stored headers include the wanted ones, none of which is empty.
+// hasHeaders reports whether stored headers include the wanted ones. A wanted value must not be empty.
 func hasHeaders(stored []byte, wanted map[string]string) bool {
 	var headers map[string]string
 	// Erased headers give none. If a value is not a string, the others still count.

@@ -48,14 +48,7 @@ func testSelectionByHeader(f *Fixture) {
 	f.park(f.Claim(1, "me"), "p:dead s:dead q:dead t:dead u:dead v:dead w:dead x:dead r:dead")
 	f.tick()
 	for want, filter := range filters {
-		list, err := box.Parked(ctx, filter, 0, 10)
-		f.OK(err)
-		var got strings.Builder
-		for i := range list {
-			got.WriteString(list[i].Topic)
-		}
-		f.Is("list of "+filter.String(), got.String(), want)
-		f.Is("requeue of "+filter.String(), f.number(box.Requeueable(ctx, filter, 0)), len(want))
+		f.selectsDead(box, filter, want)
 	}
 
 	f.Is("discarded", f.number(box.Discard(ctx, filters["pqr"], 0)), 3)

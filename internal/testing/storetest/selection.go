@@ -82,6 +82,21 @@ func testSelectionSparesTwins(f *Fixture) {
 	f.Is("parked", f.Parked(), "[x:dead z:retry]")
 }
 
+// selectsDead checks that a list, a requeue and a discard select the dead messages whose topics are the letters of want.
+func (f *Fixture) selectsDead(box *outbox.Outbox, filter outbox.Filter, want string) {
+	f.Helper()
+	ctx := f.Context()
+	list, err := box.Parked(ctx, filter, 0, 10)
+	f.OK(err)
+	var got strings.Builder
+	for i := range list {
+		got.WriteString(list[i].Topic)
+	}
+	f.Is("list of "+filter.String(), got.String(), want)
+	f.Is("requeue of "+filter.String(), f.number(box.Requeueable(ctx, filter, 0)), len(want))
+	f.Is("discard of "+filter.String(), f.number(box.Discardable(ctx, filter, 0)), len(want))
+}
+
 // A filter gives the same messages to a list, a count, a change and a replay.
 func testSelectionFilters(f *Fixture) {
 	ctx, box := f.Context(), f.bound()
@@ -101,15 +116,7 @@ func testSelectionFilters(f *Fixture) {
 		"vwxyz": {EnqueuedWithin: time.Hour}, "": {EnqueuedWithin: time.Microsecond},
 	}
 	for want, filter := range filters {
-		list, err := box.Parked(ctx, filter, 0, 10)
-		f.OK(err)
-		var got strings.Builder
-		for i := range list {
-			got.WriteString(list[i].Topic)
-		}
-		f.Is("list of "+filter.String(), got.String(), want)
-		f.Is("requeue of "+filter.String(), f.number(box.Requeueable(ctx, filter, 0)), len(want))
-		f.Is("discard of "+filter.String(), f.number(box.Discardable(ctx, filter, 0)), len(want))
+		f.selectsDead(box, filter, want)
 	}
 	f.Is("enqueued before the third", f.number(box.Discardable(ctx, outbox.Filter{EnqueuedBefore: all[2].CreatedAt}, 0)), 2)
 	listed, err := box.Parked(ctx, outbox.Filter{All: true, Since: 2 * time.Hour, Until: time.Hour}, 0, 10)
