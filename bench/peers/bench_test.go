@@ -12,8 +12,8 @@ import (
 )
 
 // BenchmarkRelay measures a relay with default settings: its rate on a backlog, also after a fault, and its
-// latency and cost under steady traffic. bench/compare builds it against a release too, so this module may use
-// only released names of the outbox.
+// latency and cost under even and random traffic. bench/compare builds it against a release too, so this module
+// may use only released names of the outbox.
 func BenchmarkRelay(b *testing.B) {
 	for _, server := range []struct{ name, dsn string }{
 		{"postgres", os.Getenv("OUTBOX_TEST_POSTGRES_DSN")},
@@ -35,19 +35,26 @@ func BenchmarkRelay(b *testing.B) {
 			b.Run("kill", func(b *testing.B) {
 				report(b, server.dsn, "kill", polling, workload{messages: 2000}, "messages/s")
 			})
+			b.Run("awaited", func(b *testing.B) {
+				report(b, server.dsn, "awaited", woken, workload{messages: 500}, "messages/s")
+			})
 			for _, rate := range []int{50, 500} {
 				w := workload{rate: rate, duration: 3 * time.Second}
 				units := []string{"own-CPU-ns/message", "server-CPU-ns/message", "commits/message", "log-B/message", "median-ns", "p99-ns"}
 				b.Run(fmt.Sprint("polling-", rate), func(b *testing.B) { report(b, server.dsn, "steady", polling, w, units...) })
 				b.Run(fmt.Sprint("woken-", rate), func(b *testing.B) { report(b, server.dsn, "steady", woken, w, units...) })
-				b.Run(fmt.Sprint("three-", rate), func(b *testing.B) { report(b, server.dsn, "steady", three, w, units...) })
+			}
+			for _, w := range []workload{{rate: 10, duration: 15 * time.Second}, {rate: 50, duration: 5 * time.Second}, {rate: 500, duration: 2 * time.Second}} {
+				units := []string{"p99-ns", "median-ns", "all-CPU-ns/message"}
+				b.Run(fmt.Sprint("one-", w.rate), func(b *testing.B) { report(b, server.dsn, "random", woken, w, units...) })
+				b.Run(fmt.Sprint("three-", w.rate), func(b *testing.B) { report(b, server.dsn, "random", three, w, units...) })
 			}
 		})
 	}
 }
 
 // nanoseconds converts a measure's figures to the unit of time that benchstat knows.
-var nanoseconds = map[string]float64{"own-CPU-ns/message": 1e3, "server-CPU-ns/message": 1e3, "median-ns": 1e6, "p99-ns": 1e6}
+var nanoseconds = map[string]float64{"all-CPU-ns/message": 1e3, "own-CPU-ns/message": 1e3, "server-CPU-ns/message": 1e3, "median-ns": 1e6, "p99-ns": 1e6}
 
 // report runs a measure, and reports its first figures in these units. It leaves out those that the server does not provide.
 // With -short, the load only shows that the measure works.
@@ -55,13 +62,13 @@ func report(b *testing.B, dsn, name string, o ours, w workload, units ...string)
 	b.Helper()
 	if testing.Short() {
 		w.messages /= 50
-		w.duration /= 15
+		w.duration = time.Second / 5
 	}
 	e, err := engineOf(dsn)
 	if err != nil {
 		b.Fatal(err)
 	}
-	chosen, err := choose(slices.Concat(measures, faults), name)
+	chosen, err := choose(slices.Concat(measures, faults, []measure[*relayTrial]{awaited}), name)
 	if err != nil {
 		b.Fatal(err)
 	}

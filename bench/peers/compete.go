@@ -36,7 +36,7 @@ func (c contender[O]) String() string { return c.name }
 func compete[T, O any](ctx context.Context, s *session, m measure[T], field []contender[O],
 	try func(context.Context, *database, workload, measure[T], O) ([]float64, error),
 ) error {
-	if m.name != "latency" && m.name != "steady" {
+	if m.name != "latency" && m.name != "steady" && m.name != "random" {
 		field = slices.DeleteFunc(slices.Clone(field), func(c contender[O]) bool { return c.pacedOnly })
 	}
 	if len(field) == 0 {
@@ -77,7 +77,9 @@ func compete[T, O any](ctx context.Context, s *session, m measure[T], field []co
 }
 
 // byRate reports whether a measure runs once for each of -rates.
-func byRate(measure string) bool { return measure == "steady" || measure == "statements" }
+func byRate(measure string) bool {
+	return measure == "steady" || measure == "random" || measure == "statements"
+}
 
 // workloads returns the workloads with which a measure runs.
 func (s *session) workloads(measure string) (all []workload) {
@@ -94,7 +96,7 @@ func (s *session) workloads(measure string) (all []workload) {
 				all = append(all, w)
 			}
 		}
-	case measure == "steady":
+	case byRate(measure):
 		for _, rate := range s.rates {
 			all = append(all, workload{tuning: tuning{trial.SteadyBatch, trial.SteadyPause}, rate: rate, duration: s.duration})
 		}

@@ -41,8 +41,10 @@ func contenders(e *engine) []contender[opener] {
 		all = append(all, contender[opener]{name: "ours-two-lanes", open: ours{retention: relay.NoRetention, lanes: 2}.open})
 	} else {
 		all = append(all,
-			contender[opener]{name: "watermill", open: mill{}.open},
-			contender[opener]{name: "watermill-offsets", open: mill{keeps: true}.open})
+			contender[opener]{name: "watermill", open: mill{deletes: true}.open},
+			contender[opener]{name: "watermill-kept", open: mill{}.open},
+			contender[opener]{name: "watermill-indexed", open: mill{indexed: true}.open},
+			contender[opener]{name: "watermill-offsets", open: mill{offsets: true}.open})
 	}
 	if e == postgresEngine {
 		all = append(all,

@@ -38,7 +38,7 @@ type session struct {
 	dsn         string
 	only, which string // the chosen contenders and measures
 	rounds      int
-	rates       []int   // for steady
+	rates       []int   // for steady, random and statements
 	scenes      []scene // for consumers
 	out         io.Writer
 }
@@ -66,11 +66,11 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	flags.IntVar(&s.rounds, "rounds", 5, "rounds of each measure")
 	profile := flags.String("cpuprofile", "", "write a CPU profile to this `file`")
 	flags.IntVar(&s.messages, "messages", 50_000, "messages in a backlog")
-	flags.IntVar(&s.batch, "batch", 1000, "messages in a batch, except for steady")
+	flags.IntVar(&s.batch, "batch", 1000, "messages in a batch, except for steady and random")
 	flags.IntVar(&s.rate, "rate", 500, "messages per second, for latency")
-	rates := flags.String("rates", "", "messages per second, for steady and statements (default 50,500,2000; with -nats, 50)")
+	rates := flags.String("rates", "", "messages per second, for steady, random and statements (default 50,500,2000; with -nats, 50)")
 	flags.IntVar(&s.fail, "fail", 0, "with -nats, one message in this many fails at its first attempt")
-	flags.DurationVar(&s.duration, "duration", 2*time.Second, "length of a round of latency, steady, statements or memory; for outage, how long latency must stay normal")
+	flags.DurationVar(&s.duration, "duration", 2*time.Second, "length of a round of latency, steady, random, statements or memory; for outage, how long latency must stay normal")
 	flags.DurationVar(&s.downtime, "outage", time.Minute, "time from Kafka's stop to its restart, for outage")
 	flags.IntVar(&s.outageRate, "outage-rate", 5000, "messages per second, for outage")
 	if err := flags.Parse(args); err != nil {

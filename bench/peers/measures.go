@@ -31,6 +31,7 @@ var measures = []measure[*relayTrial]{
 		name: "steady", run: (*relayTrial).steady, columns: []string{"own CPU, µs", "server CPU, µs", "commits", "log bytes", "median, ms", "p99, ms", "sent/s"},
 		ratios: 6, base: "loop-update",
 	},
+	{name: "random", run: (*relayTrial).random, columns: []string{"p99, ms", "median, ms", "CPU, µs", "own, µs", "server, µs", "sent/s"}},
 }
 
 // runRelays prints a table for each of the relays' measures that the session names.
@@ -87,7 +88,7 @@ func tryRelay(ctx context.Context, db *database, w workload, m measure[*relayTri
 	if isOurs && !o.apart {
 		t.Wake = t.wakeAny
 	}
-	if m.name == "steady" { // it warms up with its own traffic, since a drain leads to other query plans
+	if byRate(m.name) || m.name == "awaited" { // these warm up with their own traffic, since a drain leads to other query plans
 		return m.run(t, ctx)
 	}
 	warm := min(w.messages*2/5, 20_000)

@@ -110,10 +110,14 @@ func serverProcess(ctx context.Context, db *database) (int, error) {
 // A cpuMeter measures the CPU time of this process and of a database server.
 type cpuMeter struct {
 	pid         int           // the server's, or 0 if it is not visible
+	embedded    bool          // the database runs in this process
 	own, server time.Duration // at the start
 }
 
 func startCPUMeter(ctx context.Context, db *database) cpuMeter {
+	if db.engine == sqliteEngine {
+		return cpuMeter{embedded: true, own: ownCPUTime()}
+	}
 	pid, err := serverProcess(ctx, db)
 	if err != nil {
 		note("CPU time is left out: " + err.Error())
@@ -124,10 +128,13 @@ func startCPUMeter(ctx context.Context, db *database) cpuMeter {
 
 // microseconds returns the CPU times since the start, or NaN if they are unknown.
 func (m cpuMeter) microseconds() (own, server float64) {
+	own = float64((ownCPUTime() - m.own).Microseconds())
+	if m.embedded && own > 0 {
+		return own, 0
+	}
 	if m.pid == 0 {
 		return math.NaN(), math.NaN()
 	}
-	own = float64((ownCPUTime() - m.own).Microseconds())
 	server = float64((cpuTime(m.pid) - m.server).Microseconds())
 	return own, server
 }

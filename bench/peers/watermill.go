@@ -17,8 +17,11 @@ const millTopic = "events"
 
 // mill is a subscriber of Watermill's SQL Pub/Sub. Its forwarder would only add work.
 type mill struct {
-	keeps bool // use the default schema with offsets, not the queue that deletes
+	offsets bool // use the default schema, not the queue
+	deletes bool // the queue deletes acknowledged messages
+	indexed bool // the queue gets an index, so that a read skips acknowledged messages
 
+	db             *database
 	config         wsql.SubscriberConfig
 	reader, writer wsql.Beginner
 }
@@ -26,21 +29,22 @@ type mill struct {
 func (m mill) open(ctx context.Context, d *database, t tuning) (_ queue, err error) {
 	// Binary payloads spare the server from parsing JSON.
 	bytea, blob := func(string) string { return "BYTEA" }, func(string) string { return "LONGBLOB" }
+	m.db = d
 	c := &m.config
 	c.PollInterval = t.poll
 	switch {
-	case d.engine == postgresEngine && m.keeps:
+	case d.engine == postgresEngine && m.offsets:
 		c.SchemaAdapter = wsql.DefaultPostgreSQLSchema{SubscribeBatchSize: t.batch, GeneratePayloadType: bytea}
 		c.OffsetsAdapter = wsql.DefaultPostgreSQLOffsetsAdapter{}
 	case d.engine == postgresEngine:
 		c.SchemaAdapter = wsql.PostgreSQLQueueSchema{SubscribeBatchSize: t.batch, GeneratePayloadType: bytea}
-		c.OffsetsAdapter = wsql.PostgreSQLQueueOffsetsAdapter{DeleteOnAck: true}
-	case m.keeps:
+		c.OffsetsAdapter = wsql.PostgreSQLQueueOffsetsAdapter{DeleteOnAck: m.deletes}
+	case m.offsets:
 		c.SchemaAdapter = wsql.DefaultMySQLSchema{SubscribeBatchSize: t.batch, GeneratePayloadType: blob}
 		c.OffsetsAdapter = wsql.DefaultMySQLOffsetsAdapter{}
 	default:
 		c.SchemaAdapter = wsql.MySQLQueueSchema{SubscribeBatchSize: t.batch, GeneratePayloadType: blob}
-		c.OffsetsAdapter = wsql.MySQLQueueOffsetsAdapter{DeleteOnAck: true}
+		c.OffsetsAdapter = wsql.MySQLQueueOffsetsAdapter{DeleteOnAck: m.deletes}
 	}
 	if m.reader, err = d.fastPool(ctx, ""); err != nil {
 		return nil, err
@@ -52,12 +56,20 @@ func (m mill) open(ctx context.Context, d *database, t tuning) (_ queue, err err
 
 func (m mill) Pool() trial.Pool { return trial.PoolOf(m.reader.BeginTx) }
 
-func (m mill) create(context.Context) error {
+func (m mill) create(ctx context.Context) error {
 	s, err := wsql.NewSubscriber(m.writer, m.config, nil)
 	if err != nil {
 		return err
 	}
-	return s.SubscribeInitialize(millTopic)
+	if err := s.SubscribeInitialize(millTopic); err != nil || !m.indexed {
+		return err
+	}
+	index := "(acked, `offset`)"
+	if m.db.engine == postgresEngine {
+		index = `("offset") WHERE NOT acked`
+	}
+	_, err = m.db.own.ExecContext(ctx, "CREATE INDEX unacked ON watermill_"+millTopic+" "+index)
+	return err
 }
 
 func (m mill) Send(ctx context.Context, events ...outbox.Message) error {

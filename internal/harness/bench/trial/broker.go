@@ -13,6 +13,8 @@ import (
 type Broker struct {
 	// OnMark, if set, receives the number of marked messages whenever it grows.
 	OnMark func(total int)
+	// OnArrival, if set, runs at the first arrival of each message that the broker follows.
+	OnArrival func()
 
 	keys [Keys]struct {
 		sync.Mutex
@@ -65,6 +67,9 @@ func (b *Broker) Record(k, n int) {
 	}
 	key.newest = max(key.newest, n)
 	b.published.Add(1)
+	if b.OnArrival != nil {
+		b.OnArrival()
+	}
 }
 
 // Mark reports that a contender has committed n more messages as published.

@@ -98,6 +98,8 @@ func (s *Source) Fill(ctx context.Context, n, writers int, send Sender) error {
 type Pace struct {
 	Source *Source
 	Rate   int // messages per second
+	// Random, if set, draws the gaps between messages, as between independent requests. Otherwise they are equal.
+	Random *rand.Rand
 	// Senders limits the concurrent calls of Send. Default: 16.
 	Senders int
 	// GiveUp lets senders that fall behind stop after a quarter more than the planned time.
@@ -110,9 +112,21 @@ type Pace struct {
 // Count returns the number of messages that are due in d, and at least 1.
 func (p *Pace) Count(d time.Duration) int { return max(1, int(d.Seconds()*float64(p.Rate))) }
 
+// schedule returns a function that tells when each of n messages is due. For n, it returns the end of the last gap.
+func (p *Pace) schedule(n int) func(i int) time.Duration {
+	if p.Random == nil {
+		return func(i int) time.Duration { return time.Duration(i) * time.Second / time.Duration(p.Rate) }
+	}
+	due := make([]time.Duration, n+1)
+	for i := range n {
+		due[i+1] = due[i] + time.Duration(p.Random.ExpFloat64()*float64(time.Second)/float64(p.Rate))
+	}
+	return func(i int) time.Duration { return due[i] }
+}
+
 // Run sends n more messages. It returns how many it sent, and the rate that it reached.
 func (p *Pace) Run(ctx context.Context, n int) (sent int, rate float64, err error) {
-	due := func(i int) time.Duration { return time.Duration(i) * time.Second / time.Duration(p.Rate) }
+	due := p.schedule(n)
 	var taken atomic.Int64
 	began := time.Now()
 	err = Together(ctx, cmp.Or(p.Senders, 16), func(ctx context.Context, _ int) error {

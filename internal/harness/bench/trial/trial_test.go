@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"reflect"
 	"strings"
 	"testing"
@@ -50,6 +51,25 @@ func TestSidesTakeTurns(t *testing.T) {
 	if want := [][][]float64{{{1, 4, 5}}, {{2, 3, 6}}}; err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("the sides had the turns %v (%v), want %v", got, err, want)
 	}
+}
+
+func TestRandomPace(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var gaps []float64
+		last := time.Now()
+		p := trial.Pace{Source: source, Rate: 100, Senders: 1, Random: rand.New(rand.NewPCG(1, 2))}
+		p.Send = func(context.Context, int, outbox.Message) error {
+			gaps = append(gaps, time.Since(last).Seconds()*1e3)
+			last = time.Now()
+			return nil
+		}
+		_, rate, err := p.Run(t.Context(), 2000)
+		// Exponential gaps with a mean of 10 ms have a median of 6.9 ms and a p99 of 46 ms.
+		median, p99 := trial.Percentile(gaps, 50), trial.Percentile(gaps, 99)
+		if err != nil || rate < 95 || rate > 105 || median < 6 || median > 8 || p99 < 40 || p99 > 52 {
+			t.Errorf("got %.0f messages/s (%v), and gaps with the median %.1f and the p99 %.1f; want about 100, 6.9 and 46", rate, err, median, p99)
+		}
+	})
 }
 
 // fake commits in 1 ms and publishes 3 ms later. It loses message 50, and its relay survives an error.
