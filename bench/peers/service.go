@@ -16,7 +16,8 @@ func (t *relayTrial) instance(n int) trial.Contender {
 	if o, ok := t.Producer.(ours); ok && o.apart {
 		return t.Producer
 	}
-	return t.Relays[rand.New(rand.NewPCG(2, uint64(n))).IntN(len(t.Relays))]
+	dice := rand.New(rand.NewPCG(2, uint64(n))) //nolint:gosec // any seed will do
+	return t.Relays[dice.IntN(len(t.Relays))]
 }
 
 // random commits single messages at random times and instances. Its CPU times include the producers' transactions.
