@@ -69,7 +69,7 @@ func onKafka(t *testing.T, address string) broker {
 }
 
 func kafkaPublisher(t *testing.T, address string) message.Publisher {
-	cfg := wkafka.PublisherConfig{Brokers: []string{address}, OverwriteSaramaConfig: wkafka.DefaultSaramaSyncPublisherConfig()}
+	cfg := wkafka.PublisherConfig{Brokers: []string{address}}
 	ConfigureKafka(&cfg)
 	publisher, err := wkafka.NewPublisher(cfg, quiet)
 	check(t, err)

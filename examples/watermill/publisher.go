@@ -40,6 +40,9 @@ func publish(ctx context.Context, pub message.Publisher, m relay.Message) error 
 
 // ConfigureKafka makes a publisher wait for all replicas, and keep each key in one partition.
 func ConfigureKafka(cfg *wkafka.PublisherConfig) {
+	if cfg.OverwriteSaramaConfig == nil {
+		cfg.OverwriteSaramaConfig = wkafka.DefaultSaramaSyncPublisherConfig()
+	}
 	cfg.OverwriteSaramaConfig.Producer.RequiredAcks = sarama.WaitForAll
 	cfg.Marshaler = wkafka.NewWithPartitioningMarshaler(func(_ string, msg *message.Message) (string, error) {
 		return msg.Metadata.Get("key"), nil

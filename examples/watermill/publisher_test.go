@@ -7,7 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/IBM/sarama"
 	wamqp "github.com/ThreeDotsLabs/watermill-amqp/v3/pkg/amqp"
+	wkafka "github.com/ThreeDotsLabs/watermill-kafka/v3/pkg/kafka"
+	"github.com/ThreeDotsLabs/watermill/components/cqrs"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/google/uuid"
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -15,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -69,6 +73,36 @@ func TestKafkaWaitsForAllReplicas(t *testing.T) {
 	sendWithOutbox(t, Through(kafkaPublisher(t, cluster.ListenAddrs()[0])), 1)
 	if !all.Load() {
 		t.Error("the publisher does not ask for acks=all")
+	}
+}
+
+func TestKafkaSubscriberFindsNoIDAndNoName(t *testing.T) {
+	cluster, err := kfake.NewCluster(kfake.SeedTopics(1, topic))
+	check(t, err)
+	t.Cleanup(cluster.Close)
+	ours, err := kafka.Connect(cluster.ListenAddrs()[0], kafka.Config{})
+	check(t, err)
+	closeAfter(t, ours)
+	ctx := patient(t)
+	check(t, errors.Join(ours.Publish(ctx, []relay.Message{newMessage(topic, "a")})...))
+
+	settings := wkafka.DefaultSaramaSubscriberConfig()
+	settings.Consumer.Offsets.Initial = sarama.OffsetOldest
+	subscriber, err := wkafka.NewSubscriber(wkafka.SubscriberConfig{
+		Brokers: cluster.ListenAddrs(), Unmarshaler: wkafka.DefaultMarshaler{}, OverwriteSaramaConfig: settings,
+	}, quiet)
+	check(t, err)
+	closeAfter(t, subscriber)
+	messages, err := subscriber.Subscribe(ctx, topic)
+	check(t, err)
+	got, ok := <-messages
+	if !ok {
+		t.Fatal("the message did not arrive")
+	}
+	got.Ack()
+	name := cqrs.JSONMarshaler{}.NameFromMessage(got)
+	if got.UUID != "" || name != "" || string(got.Payload) != "{}" {
+		t.Errorf("got the id %q, the name %q and the payload %q, want only the payload", got.UUID, name, got.Payload)
 	}
 }
 
