@@ -73,7 +73,7 @@ func thisHour() string { return time.Now().UTC().Format("2006-01-02T15") }
 func (r *Receiver) countLosses(ctx context.Context, parked outbox.Stats, ended int64) error {
 	losses, err := statusreport.ReadLosses(ctx, r.outbox, parked)
 	if err != nil {
-		return err
+		return r.wrap("look for losses", err)
 	}
 	r.change(func(s *outbox.ReceiverState) {
 		if r.lossesBegun.Load() == ended {

@@ -44,7 +44,7 @@ func (r *Receiver) refuseMixed(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	parked, err := r.parked(ctx, outbox.Filter{}, 0)
+	parked, err := r.parked(ctx, outbox.Filter{})
 	if err != nil {
 		return r.wrap(findOutgoing, err)
 	}

@@ -12,11 +12,15 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/lookout"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 )
 
 // pageSize is how many parked messages are read at a time. It is small because their payloads are read too.
 const pageSize = 20
+
+// findRequeued names the operation in errors.
+const findRequeued = "look for requeued messages"
 
 // storedDelivery is a delivery without its body. Its texts are bytes, because JSON would change those that are not UTF-8.
 type storedDelivery struct {
@@ -100,6 +104,23 @@ func (r *Receiver) noteUndecodable(ctx context.Context, m *outbox.Message) {
 // Only a receiver has the settings for that, and only it can give a message its id and key. So a relay leaves such
 // messages among the retries.
 func (r *Receiver) redecode(ctx context.Context) error {
+	brief, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	found, next, err := lookout.RequeuedSince(brief, r.outbox, r.outbox.DB(), r.redecoded)
+	if err != nil {
+		return r.wrap(findRequeued, err)
+	}
+	if found {
+		if err := r.replaceAll(ctx); err != nil {
+			return err
+		}
+	}
+	r.redecoded = next
+	return nil
+}
+
+// replaceAll calls replace for all requeued messages.
+func (r *Receiver) replaceAll(ctx context.Context) error {
 	ids, err := r.allRequeued(ctx)
 	if err != nil {
 		return err
@@ -126,25 +147,16 @@ func (r *Receiver) allRequeued(ctx context.Context) ([]uuid.UUID, error) {
 
 // requeued lists the messages that wait to be decoded again, in order.
 func (r *Receiver) requeued(ctx context.Context) (ids []uuid.UUID, _ error) {
-	seqs := make(map[uuid.UUID]int64)
-	for after := int64(0); ; {
-		list, err := r.parked(ctx, outbox.Filter{Type: frozen.UndecodableType, States: []string{outbox.Retry}}, after)
-		for i := range list {
-			m := &list[i]
-			ids = append(ids, m.ID)
-			seqs[m.ID] = m.Seq
-			after = m.Pos
-		}
-		if len(list) < pageSize || err != nil {
-			slices.SortFunc(ids, func(a, b uuid.UUID) int { return cmp.Compare(seqs[a], seqs[b]) })
-			return ids, err
-		}
+	found, err := lookout.Requeued(ctx, r.outbox, r.outbox.DB(), timeout)
+	for _, id := range found {
+		ids = append(ids, id)
 	}
+	return ids, r.wrap(findRequeued, err)
 }
 
 // replace decodes up to a page of messages again. Several instances may do that at once, and get the same ids.
 func (r *Receiver) replace(ctx context.Context, ids []uuid.UUID) error {
-	list, err := r.parked(ctx, outbox.Filter{IDs: ids, States: []string{outbox.Retry, outbox.Dead}}, 0)
+	list, err := r.parked(ctx, outbox.Filter{IDs: ids, States: []string{outbox.Retry, outbox.Dead}})
 	if err != nil {
 		return err
 	}
@@ -188,8 +200,9 @@ func markEdited(decoded []message, edits string) {
 	}
 }
 
-func (r *Receiver) parked(ctx context.Context, f outbox.Filter, after int64) ([]outbox.Parked, error) {
+// parked returns the first page of the messages that match f.
+func (r *Receiver) parked(ctx context.Context, f outbox.Filter) ([]outbox.Parked, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return r.outbox.Parked(ctx, f, after, pageSize)
+	return r.outbox.Parked(ctx, f, 0, pageSize)
 }

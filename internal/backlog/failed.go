@@ -11,9 +11,9 @@ import (
 )
 
 // HasFailedRetry reports whether a retry has spent an attempt, or meets [frozen.ShowsFailure]. It may read all retries.
-func HasFailedRetry(ctx context.Context, e *engine.Engine, db dialect.DB) (bool, error) {
+func HasFailedRetry(ctx context.Context, e *engine.Engine, db dialect.DB, lanes int) (bool, error) {
 	if e.Has.Builtin {
-		return sqlrepair.New(e.SQL(), db).HasFailedRetry(ctx)
+		return sqlrepair.New(e.SQL(), db).HasFailedRetry(ctx, lanes)
 	}
 	retries := dialect.Filter{All: true, States: []string{dialect.Retry}}
 	var after int64

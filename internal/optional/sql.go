@@ -71,7 +71,7 @@ type SQL struct {
 	// Before and After hold the hints that make a search by key follow a table's order. Before follows the
 	// word SELECT, and After follows the table's alias, t.
 	Before, After map[dialect.Table]string
-	// Ordered does the same on a server without hints. It replaces Read and Write in a search by key, and Read for a key's head.
+	// Ordered does the same on a server without hints. It replaces Read and Write in a search by key, and Read for a key's head and for a span of due times.
 	Ordered Reader
 	// Hint is for a repair. It follows a table's alias in a SELECT, and the done table's name in an UPDATE.
 	Hint func(table dialect.Table, byID bool) string

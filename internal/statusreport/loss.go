@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/lookout"
 )
 
 // A Loss is a receiver's notice about lost messages. It stays until an operator discards it.
@@ -31,7 +32,7 @@ func ReadLosses(ctx context.Context, o *outbox.Outbox, counts outbox.Stats) ([]L
 	if counts.Scheduled == 0 {
 		return nil, nil
 	}
-	notices, err := o.Parked(ctx, outbox.Filter{Type: frozen.LostType, States: []string{outbox.Scheduled}}, 0, MostLosses)
+	notices, err := lookout.Losses(ctx, o, o.DB(), MostLosses)
 	losses := make([]Loss, len(notices))
 	for i, n := range notices {
 		var headers map[string]string

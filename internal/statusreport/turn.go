@@ -17,7 +17,7 @@ func ReadInTurn(ctx context.Context, o *outbox.Outbox, s outbox.Stats) InTurn {
 		return false
 	}
 	failed, err := Within(ctx, glance, func(ctx context.Context) (bool, error) {
-		return backlog.HasFailedRetry(ctx, engine.Of(o), o.DB())
+		return backlog.HasFailedRetry(ctx, engine.Of(o), o.DB(), o.Tables().Lanes)
 	})
 	return InTurn(err == nil && !failed)
 }

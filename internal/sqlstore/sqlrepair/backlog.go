@@ -2,6 +2,7 @@ package sqlrepair
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/frozen"
@@ -31,13 +32,17 @@ func (t *Tables) Backlog(ctx context.Context, limit int) ([]Row, error) {
 }
 
 // HasFailedRetry reports whether a retry has spent an attempt, or meets [frozen.ShowsFailure]. It stops at the first.
-func (t *Tables) HasFailedRetry(ctx context.Context) (bool, error) {
-	where, args := t.e.Where(dialect.ParkedTable, dialect.Filter{All: true, States: []string{dialect.Retry}})
-	b := &binds{&t.e, args}
-	rest := t.from(dialect.ParkedTable) + " WHERE p.lane IN (SELECT lane FROM {lane})" + where +
-		" AND (p.attempts > 0 OR p.reason NOT IN (" + join(frozen.Notes(), ", ", b.reason) + "))"
-	rows, err := t.list(ctx, dialect.ParkedTable, rest, b, 1)
-	return len(rows) > 0, err
+func (t *Tables) HasFailedRetry(ctx context.Context, lanes int) (bool, error) {
+	for _, some := range laneLists(lanes) {
+		rest, b := t.inState(some, dialect.Retry, "")
+		rest += " AND (p.attempts > 0 OR p.reason NOT IN (" + join(frozen.Notes(), ", ", b.reason) + "))" + byDueTime
+		query := t.e.Expand(fmt.Sprintf(t.e.Limit, "p.pos"+rest, 1))
+		found, err := sqlstore.List(ctx, t.db, t.e.Ordered, sqlstore.One[int64], query, b.args...)
+		if err != nil || len(found) > 0 {
+			return len(found) > 0, err
+		}
+	}
+	return false, nil
 }
 
 // awaitsTurn returns the condition that a retry is due, has spent no attempt, and meets [frozen.AwaitsTurn].

@@ -68,7 +68,7 @@ func testFailedRetry(f *Fixture) {
 		last.Ref = f.ParkedRefs("x")[0]
 		f.settleOnly(lease, dialect.Settlement{FailedParked: []dialect.Failure{last}})
 		for _, e := range []*engine.Engine{f.Resolved(), outside} {
-			failed, err := backlog.HasFailedRetry(f.Context(), e, f.DB)
+			failed, err := backlog.HasFailedRetry(f.Context(), e, f.DB, f.Tables.Lanes)
 			f.OK(err)
 			f.Is("a failure with the reason "+last.Reason, failed, want)
 		}

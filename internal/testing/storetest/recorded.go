@@ -58,10 +58,16 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(err)
 	_, err = tables.CountBacklog(ctx)
 	f.OK(err)
-	_, err = tables.HasFailedRetry(ctx)
+	_, err = tables.HasFailedRetry(ctx, 2)
 	f.OK(err)
 	_, err = tables.Backlog(ctx, 9)
 	f.OK(err)
+	_, err = tables.Due(ctx, 2, sqlrepair.Span{Type: "t", State: dialect.Scheduled, From: time.UnixMicro(now)})
+	f.OK(err)
+	for _, until := range []time.Time{{}, time.UnixMicro(all.Until)} {
+		_, err = tables.Due(ctx, 2, sqlrepair.Span{Type: "t", State: dialect.Retry, From: time.UnixMicro(now), Until: until})
+		f.OK(err)
+	}
 
 	checking := tables.Checking(map[string]string{"a": "b"})
 	for _, table := range []dialect.Table{dialect.ReadyTable, dialect.ParkedTable, dialect.DoneTable} {
