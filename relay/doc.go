@@ -47,6 +47,7 @@ package relay
 //	poller.go, poll.go                when to poll, and the poll
 //	wake.go, trust.go                 wake-ups, and when they replace polls
 //	turn.go, share.go, peers.go       which relay gets a lane, and for how long
+//	keep.go                           how long it keeps an emptied lane
 //	lease.go                          claim, renew and release
 //	read.go, reader.go, spacing.go    when a lane reads
 //	fetch.go, due.go                  the reads of ready and of due messages

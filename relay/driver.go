@@ -31,6 +31,7 @@ type driver struct {
 
 	polls   poller
 	trust   trust
+	traffic traffic
 	turns   turns
 	crashes crashes
 	batches batcher

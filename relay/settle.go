@@ -61,7 +61,7 @@ func (d *driver) mustSettleNow(h *hold) bool {
 	}
 	backlog := h.reader.hasBacklog()
 	readWaits := backlog || d.outOfBudget || h.reader.urgent
-	releaseWaits := h.closed() || d.ending
+	releaseWaits := h.closed() || d.ending || !d.keepsEmptied(h)
 	if h.window.Waiting == 0 && (readWaits || releaseWaits) {
 		return true
 	}

@@ -92,9 +92,9 @@ func (d *driver) shouldRelease(h *hold) bool {
 	switch {
 	case h.busy(): // a query is due or under way, or messages are in its window or on an open shelf
 		return false
-	case h.closed(), d.ending, d.cfg.UntilEmpty:
+	case h.closed(), d.ending, d.cfg.UntilEmpty, !d.keepsEmptied(h):
 		return true
-	default: // keep an emptied lane for a moment, which saves its next message a claim
+	default:
 		return d.reachedOrSetTimer(h.active.Add(d.cfg.keepIdle()))
 	}
 }

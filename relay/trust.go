@@ -78,3 +78,9 @@ func (d *driver) wakeUpsSuffice() bool {
 	}
 	return !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.lane.tally.excess > 0 })
 }
+
+// missesWakeUps reports whether the relay gets wake-ups for some messages, but has also found one without. It
+// does not forget that, because instances that keep no lane seldom find each other's messages.
+func (d *driver) missesWakeUps() bool {
+	return d.trust.woken && !d.trust.unannounced.IsZero() && !d.cfg.Listen
+}

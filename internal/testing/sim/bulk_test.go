@@ -20,8 +20,10 @@ func planOf(seed uint64, r *rand.Rand) *plan {
 		return newPlan(r)
 	case seed < firstTenants:
 		return bulkPlan(r)
-	default:
+	case seed < firstInstances:
 		return tenantPlan(r)
+	default:
+		return instancesPlan(r)
 	}
 }
 

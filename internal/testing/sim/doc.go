@@ -1,6 +1,7 @@
 // Package sim runs real relays on an in-memory engine in virtual time. A seed picks the settings,
 // the publisher, the traffic and the faults. Some faults are temporary, and others last while the
 // guarantees are checked, progress included. From seed 10¹² on, an operator also pauses, paces and expires.
+// Higher ranges add a consumer's backlog, noisy tenants, and instances that only their own commits wake.
 //
 //	go test ./internal/testing/sim                              # fixed seeds
 //	OUTBOX_SIM=10000 go test ./internal/testing/sim -run Fresh  # new ones

@@ -35,9 +35,11 @@ type plan struct {
 	// If Typed is set, it is a consumer: all messages share a topic, and what would be their topic is their type.
 	Ordered, Serial, Routed, WholeCall, Typed bool
 	Latency                                   time.Duration // the least duration of a call
-	Wakes                                     int           // 0: no wake-ups, 1: plain wake-ups, 2: wake-ups with keys
+	Wakes                                     int           // 0: no wake-ups, 1: plain wake-ups, 2: wake-ups with keys, or wakesOne
 	Keys                                      int           // the number of keys of sound messages
 	Gap                                       time.Duration // the time between sound messages
+
+	Faultless bool // see instancesPlan
 
 	// These faults last while the guarantees are checked.
 	SickTopics    int

@@ -37,6 +37,9 @@ func TestFixedSeeds(t *testing.T) {
 		run(t, firstBulk+seed)
 		run(t, firstTenants+seed)
 	}
+	for seed := range uint64(12) {
+		run(t, firstInstances+seed)
+	}
 	// These seeds cover cases that few random seeds reach.
 	for _, seed := range []uint64{
 		297472545575,  // a killed relay that is still listed
@@ -53,11 +56,14 @@ func TestFixedSeeds(t *testing.T) {
 }
 
 func TestMoreFixedSeeds(t *testing.T) {
-	level.Long(t, "runs 288 further seeds")
+	level.Long(t, "runs 336 further seeds")
 	runRange(t, everydaySeeds, 200)
 	for seed := uint64(6); seed < 30; seed++ {
 		run(t, firstBulk+seed)
 		run(t, firstTenants+seed)
+	}
+	for seed := uint64(12); seed < 60; seed++ {
+		run(t, firstInstances+seed)
 	}
 }
 
@@ -74,6 +80,9 @@ func TestFreshSeeds(t *testing.T) {
 		seed := rand.Uint64N(firstBulk + firstBulk/10)
 		if seed >= firstBulk && seed%2 == 1 {
 			seed += firstTenants - firstBulk
+		}
+		if seed < firstControlled && seed%3 == 0 {
+			seed += firstInstances
 		}
 		run(t, seed)
 	}
@@ -146,7 +155,7 @@ func (w *world) live() {
 	burstAt := tick * time.Duration(w.rand.IntN(100))
 	mortal := w.Poison == refuses || w.Poison == rejects || w.Poison == kills
 	least := max(20*time.Second, w.calm.Sub(w.began)+5*time.Second)
-	if w.Config.PublishTimeout > 2*time.Second || w.LastingOutage || w.Overload || w.OnlySickRelay {
+	if w.Config.PublishTimeout > 2*time.Second || w.LastingOutage || w.Overload || w.OnlySickRelay || w.Faultless {
 		least = 40 * time.Second
 	}
 	for at, more := time.Duration(0), true; more; at += tick {
@@ -274,6 +283,7 @@ func (w *world) recover() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.checkEnd()
+	w.checkOwnMessages()
 }
 
 func (w *world) pending() bool {

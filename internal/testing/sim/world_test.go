@@ -71,6 +71,7 @@ type message struct {
 	class     string
 	ailment   ailment // the message's own ailment
 	committed time.Time
+	announced bool      // it is ready at once, and has a key for its wake-up
 	deadline  time.Time // its own, or by its longest age
 	accepted  []time.Time
 	tries     int
@@ -91,6 +92,7 @@ type transaction struct {
 // process is a running relay.
 type process struct {
 	name    string
+	relay   *relay.Relay
 	sick    ailment
 	stop    context.CancelFunc
 	dead    bool
@@ -232,6 +234,7 @@ func (w *world) start(i int) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+	p.relay = r
 	var ctx context.Context
 	ctx, p.stop = context.WithCancel(context.WithValue(w.t.Context(), processKey{}, p))
 	w.jobs.Go(func() {
@@ -338,6 +341,7 @@ func (w *world) send(class, key string, own ailment, delay time.Duration, late b
 	}
 	if !late {
 		m.committed = time.Now().Add(delay)
+		m.announced = delay == 0 && key != ""
 	}
 	w.mu.Unlock()
 	w.store.Mu.Lock()
@@ -347,6 +351,8 @@ func (w *world) send(class, key string, own ailment, delay time.Duration, late b
 		w.t.Fatal(err)
 	}
 	switch {
+	case w.Wakes == wakesOne && len(w.processes) > 0:
+		w.wakeOne(key)
 	case w.Wakes == 2 && key != "":
 		w.box.WakeKeys(key)
 	case w.Wakes > 0:

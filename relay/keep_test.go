@@ -1,0 +1,232 @@
+package relay_test
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// A deployment says how a service runs. Each instance has a relay with the default settings.
+type deployment struct {
+	instances  int
+	committers int  // how many instances commit, or 0 for all
+	keys       int  // how many keys they use, or 0 for a thousand
+	unwoken    int  // the percentage of commits without a wake-up
+	passesOn   bool // a wake-up reaches all instances
+	listens    bool
+	consumer   bool
+	oneWriter  bool
+}
+
+// deployed is a running deployment.
+type deployed struct {
+	deployment
+	t      *testing.T
+	m      *memory
+	b      *service
+	random *rand.Rand
+	boxes  []*outbox.Outbox
+	stops  []func()
+	claims atomic.Int64
+}
+
+// listening is an engine on which relays can listen.
+type listening struct{ *memory }
+
+func (l listening) Bind(dialect.Tables) (dialect.Store, error) { return l, nil }
+
+func (listening) Wake(context.Context, dialect.DB) error { return nil }
+
+func (listening) Listen(ctx context.Context, _ *sql.DB, _ func()) error {
+	<-ctx.Done()
+	return nil
+}
+
+// deploy calls test while the instances run.
+func deploy(t *testing.T, d deployment, test func(f *deployed)) {
+	t.Helper()
+	listed(t, 8, func(t *testing.T, m *memory, _ *outbox.Outbox) {
+		const seed = 1
+		t.Logf("seed of the traffic: %d", seed)
+		f := &deployed{deployment: d, t: t, m: m, b: newService(nil), random: rand.New(rand.NewPCG(seed, 0))}
+		m.SingleWriter = d.oneWriter
+		m.Around = func(_ context.Context, op string, _ int, do func() error) error {
+			if op == "claim" {
+				f.claims.Add(1)
+			}
+			time.Sleep(queryTime / 2)
+			return do()
+		}
+		defer f.scaleTo(0)
+		f.scaleTo(d.instances)
+		test(f)
+	})
+}
+
+// scaleTo starts or stops instances until n are running.
+func (f *deployed) scaleTo(n int) {
+	for len(f.boxes) > n {
+		last := len(f.boxes) - 1
+		f.stops[last]()
+		f.boxes, f.stops = f.boxes[:last], f.stops[:last]
+	}
+	for len(f.boxes) < n {
+		var engine dialect.Dialect = f.m
+		if f.listens {
+			engine = listening{f.m}
+		}
+		var publisher relay.Publisher = f.b.broker
+		if f.consumer {
+			f.b.identity = cmp.Or(f.b.identity, &handling.Consumer{})
+			publisher = f.b
+		}
+		o := f.m.openAs(f.t, engine)
+		f.stops = append(f.stops, run(f.t, o, publisher, relay.Config{Listen: f.listens}))
+		f.boxes = append(f.boxes, o)
+		time.Sleep(37 * time.Millisecond)
+	}
+}
+
+// commit stores a message in a random instance.
+func (f *deployed) commit() uuid.UUID {
+	key := fmt.Sprint(f.random.IntN(cmp.Or(f.keys, 1000)))
+	own := f.boxes[f.random.IntN(cmp.Or(f.committers, len(f.boxes)))]
+	id := f.m.enqueue(f.t, own, outbox.Message{Key: key})[0]
+	woken := f.random.IntN(100) >= f.unwoken
+	for _, o := range f.boxes {
+		if woken && (o == own || f.passesOn) {
+			o.WakeKeys(key)
+		}
+	}
+	return id
+}
+
+// traffic commits n messages at random moments. It returns the claims for each message, and the 99th percentile of their waits.
+func (f *deployed) traffic(rate float64, n int) (claims float64, p99 time.Duration) {
+	f.t.Helper()
+	f.claims.Store(0)
+	stored := make(map[[16]byte]time.Time)
+	for range n {
+		time.Sleep(time.Duration(f.random.ExpFloat64() * float64(time.Second) / rate))
+		stored[f.commit()] = time.Now()
+	}
+	claims = float64(f.claims.Load()) / float64(n)
+	for id := range stored {
+		for len(f.b.times(id)) == 0 {
+			time.Sleep(queryTime)
+		}
+	}
+	p99 = f.b.waits(f.t, stored)[n*99/100]
+	f.t.Logf("%g a second: %.2f claims for each message, p99 %v", rate, claims, p99)
+	return claims, p99
+}
+
+// wantQuick checks that messages wait for no poll.
+func (f *deployed) wantQuick(rate float64) {
+	f.t.Helper()
+	if _, p99 := f.traffic(rate, 600); p99 > 5*queryTime {
+		f.t.Errorf("1%% of the messages waited over %v, want at most %v", p99, 5*queryTime)
+	}
+}
+
+func (f *deployed) wantClaims(rate, most float64) {
+	f.t.Helper()
+	if claims, _ := f.traffic(rate, 600); claims > most {
+		f.t.Errorf("%.2f claims for each message, want at most %v", claims, most)
+	}
+}
+
+// The slowest rate outlasts a relay's distrust of its wake-ups.
+func TestInstancesPublishTheirOwnMessages(t *testing.T) {
+	for _, instances := range []int{2, 3, 10} {
+		for _, rate := range []float64{0.3, 3, 10} {
+			t.Run(fmt.Sprintf("instances=%d,rate=%g", instances, rate), func(t *testing.T) {
+				deploy(t, deployment{instances: instances}, func(f *deployed) {
+					f.traffic(10, 20*instances)
+					f.wantQuick(rate)
+				})
+			})
+		}
+	}
+}
+
+// The lane of a service's only key is never idle for long.
+func TestInstancesShareOneKey(t *testing.T) {
+	deploy(t, deployment{instances: 1, keys: 1}, func(f *deployed) {
+		f.traffic(10, 100)
+		f.scaleTo(3)
+		f.traffic(10, 400)
+		if claims, _ := f.traffic(10, 600); claims < 0.9 {
+			t.Errorf("%.2f claims for each message, want one", claims)
+		}
+	})
+}
+
+// At five messages a second, a relay that keeps its lanes needs a claim for about every second one.
+func TestWhoKeepsEmptiedLanes(t *testing.T) {
+	for name, c := range map[string]struct {
+		deployment
+		rate, claims float64
+	}{
+		"one instance":                {deployment{instances: 1}, 5, 0.6},
+		"one instance, half unwoken":  {deployment{instances: 1, unwoken: 50}, 5, 0.6},
+		"the same, with one key":      {deployment{instances: 1, unwoken: 50, keys: 1}, 5, 0.04},
+		"one instance and a standby":  {deployment{instances: 2, committers: 1}, 5, 0.6},
+		"relays without wake-ups":     {deployment{instances: 3, unwoken: 100}, 5, 0.6},
+		"relays that listen":          {deployment{instances: 3, listens: true}, 5, 0.6},
+		"wake-ups that are passed on": {deployment{instances: 3, passesOn: true}, 5, 3 * 0.6}, // all three try each claim
+		"consumers":                   {deployment{instances: 3, consumer: true}, 5, 0.6},
+		"a single writer":             {deployment{instances: 3, oneWriter: true}, 5, 0.6},
+		"heavier traffic":             {deployment{instances: 3}, 25, 0.1},
+		"heavier traffic, unwoken":    {deployment{instances: 3, unwoken: 90}, 25, 0.3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			deploy(t, c.deployment, func(f *deployed) {
+				f.traffic(c.rate, 300)
+				f.wantClaims(c.rate, c.claims)
+			})
+		})
+	}
+}
+
+func TestKeepingFollowsTrafficAndInstances(t *testing.T) {
+	deploy(t, deployment{instances: 1}, func(f *deployed) {
+		f.traffic(10, 200)
+		f.scaleTo(3)
+		f.traffic(10, 60)
+		f.wantQuick(10)
+
+		f.traffic(100, 100)
+		f.wantClaims(100, 0.02)
+		f.traffic(10, 100)
+		f.wantQuick(10)
+
+		f.scaleTo(1)
+		f.traffic(5, 100)
+		f.wantClaims(5, 0.6)
+	})
+}
+
+// Retries that an open breaker delays are due at every poll, and must not cost a claim each time.
+func TestFailingLaneIsKept(t *testing.T) {
+	deploy(t, deployment{instances: 3}, func(f *deployed) {
+		f.b.answer = failingTopic("down", errAway)
+		f.traffic(10, 100)
+		f.m.enqueue(t, f.boxes[0], slices.Repeat([]outbox.Message{{Topic: "down"}}, 40)...)
+		f.traffic(1, 10)
+		f.wantClaims(1, 4) // the instances take turns in the failing lanes
+	})
+}
