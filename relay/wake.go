@@ -10,6 +10,7 @@ type wakeUps struct {
 	signal chan struct{}
 
 	mu       sync.Mutex
+	count    int // the calls of WakeLanes
 	all      bool
 	lanes    []int   // each once
 	messages []int64 // how many they announce, by lane
@@ -24,6 +25,7 @@ func (r *Relay) Wake() { r.WakeLanes(nil) }
 func (r *Relay) WakeLanes(lanes []int) {
 	w := &r.wakeUps
 	w.mu.Lock()
+	w.count++
 	unknown := len(lanes) == 0 || slices.Min(lanes) < 0 || slices.Max(lanes) >= len(r.lanes)
 	if unknown {
 		w.all = true
@@ -76,6 +78,8 @@ func (d *driver) takeWakeUps() {
 	if w.all {
 		d.polls.atOnce()
 	}
+	d.rounds.commits += w.count
+	w.count = 0
 	w.all = false
 	w.lanes = w.lanes[:0]
 }
