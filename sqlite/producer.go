@@ -73,10 +73,29 @@ func (s *store) insert(ctx context.Context, tx dialect.Tx, statement, row string
 	for len(args) > 0 {
 		n := min(len(args)/columns, most)
 		text := statement + strings.Repeat(row+", ", n-1) + row
-		if _, err := tx.ExecContext(ctx, text, args[:n*columns]...); err != nil {
+		if err := s.execInsert(ctx, tx, text, args[:n*columns]); err != nil {
 			return s.insertError(err)
 		}
 		args = args[n*columns:]
 	}
 	return nil
+}
+
+// prepareInserts keeps the inserts of one message prepared. Insert cannot do that itself: it has no pool, and
+// its transaction may have the pool's only connection.
+func (s *store) prepareInserts(ctx context.Context, db dialect.DB) {
+	if p := s.prepare(ctx, db, s.sql.insertReady+readyValuesSQL, s.sql.insertScheduled+scheduledValuesSQL); len(p) > 0 {
+		s.inserts.Store(&p)
+	}
+}
+
+// execInsert runs an insert, as a prepared statement if it can.
+func (s *store) execInsert(ctx context.Context, tx dialect.Tx, text string, args []any) error {
+	if inserts := s.inserts.Load(); inserts != nil {
+		if ran, err := inserts.try(ctx, tx, text, args); ran {
+			return err
+		}
+	}
+	_, err := tx.ExecContext(ctx, text, args...)
+	return err
 }
