@@ -53,13 +53,16 @@ func (t *traffic) countClaim(now time.Time, l *lane, epoch int64) {
 // keepsEmptied reports whether the relay keeps a lane for a moment after its last message.
 func (d *driver) keepsEmptied(h *hold) bool {
 	switch {
-	case !d.missesWakeUps(), !d.traffic.light(d.now):
-		return true
-	case d.relay.onlyHandles, d.relay.engine.Dialect.Capabilities().SingleWriter: // their claims cost too much
+	case !d.missesWakeUps(), !d.traffic.light(d.now), d.relay.claimsCostMuch():
 		return true
 	case d.turns.failsIn(h): // the next poll would only claim it again
 		return true
 	default:
 		return d.traffic.shared == 0 && d.now.Sub(h.claimedAt) < longHold
 	}
+}
+
+// claimsCostMuch reports whether even light traffic cannot afford a claim for each message.
+func (r *Relay) claimsCostMuch() bool {
+	return r.onlyHandles || r.laneSessions.Load() || r.engine.Dialect.Capabilities().SingleWriter
 }

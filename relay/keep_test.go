@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -29,6 +30,7 @@ type deployment struct {
 	listens    bool
 	consumer   bool
 	oneWriter  bool
+	sessions   bool // the publisher has a session for each lane
 }
 
 // deployed is a running deployment.
@@ -69,6 +71,12 @@ func deploy(t *testing.T, d deployment, test func(f *deployed)) {
 			}
 			time.Sleep(queryTime / 2)
 			return do()
+		}
+		if d.sessions {
+			f.b.answer = func(ctx context.Context, _ relay.Message) error {
+				passthrough.ReportLaneSession(ctx)
+				return nil
+			}
 		}
 		defer f.scaleTo(0)
 		f.scaleTo(d.instances)
@@ -190,6 +198,7 @@ func TestWhoKeepsEmptiedLanes(t *testing.T) {
 		"wake-ups that are passed on": {deployment{instances: 3, passesOn: true}, 5, 3 * 0.6}, // all three try each claim
 		"consumers":                   {deployment{instances: 3, consumer: true}, 5, 0.6},
 		"a single writer":             {deployment{instances: 3, oneWriter: true}, 5, 0.6},
+		"a session for each lane":     {deployment{instances: 3, sessions: true}, 5, 0.6},
 		"heavier traffic":             {deployment{instances: 3}, 25, 0.1},
 		"heavier traffic, unwoken":    {deployment{instances: 3, unwoken: 90}, 25, 0.3},
 	} {

@@ -58,6 +58,7 @@ type Relay struct {
 	ran                           atomic.Bool
 	listed                        atomic.Bool // the relay could not withdraw from the list of relays
 	hiddenRouter                  atomic.Bool // a call has reached a router that a wrapper hides
+	laneSessions                  atomic.Bool // see [passthrough.ReportLaneSession]
 	admission                     admission
 	health                        health
 	wakeUps                       wakeUps
@@ -230,6 +231,7 @@ func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough 
 	ctx = NewContext(ctx, r)
 	ctx = handling.OnReached(ctx, r.admission.reached.Store)
 	ctx = passthrough.OnHiddenRouter(ctx, func() { r.hiddenRouter.Store(true) })
+	ctx = passthrough.OnLaneSession(ctx, func() { r.laneSessions.Store(true) })
 	// work outlives ctx, so that what was accepted is settled after a stop.
 	work, cancelWork := context.WithCancelCause(context.WithoutCancel(ctx))
 	// publish ends after the grace period.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -73,6 +74,7 @@ func (p *Publisher) acquireLane(ctx context.Context, messages []relay.Message) (
 			return nil, nil, errLanes
 		}
 	}
+	passthrough.ReportLaneSession(ctx)
 	l := &p.lanes
 	l.mu.Lock()
 	c := l.clients[lane]

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/kafka"
@@ -388,5 +389,22 @@ func TestRelayGoesOn(t *testing.T) {
 	}
 	if fences.Load() != 1 || len(last) != keys+1 || len(got) != 2*keys+2 { // one message was accepted twice
 		t.Errorf("got %d records, %d keys and %d fences, want %d, %d and 1", len(got), len(last), fences.Load(), 2*keys+2, keys+1)
+	}
+}
+
+// A lane's new owner needs a new producer, so relays should not pass lanes around.
+func TestTransactionsReportLaneSessions(t *testing.T) {
+	t.Parallel()
+	_, r := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
+	for id, want := range map[string]bool{"": false, "shop": true} {
+		reported := false
+		ctx := passthrough.OnLaneSession(t.Context(), func() { reported = true })
+		p := connect(t, r, kafka.Config{TransactionalID: id})
+		if err := errors.Join(p.Publish(ctx, []relay.Message{leased("orders", "a", 1)})...); err != nil {
+			t.Fatal(err)
+		}
+		if reported != want {
+			t.Errorf("with the transactional id %q, a session was reported: %v, want %v", id, reported, want)
+		}
 	}
 }
