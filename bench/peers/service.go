@@ -24,7 +24,7 @@ func (t *relayTrial) instance(n int) trial.Contender {
 func (t *relayTrial) random(ctx context.Context) (figures []float64, err error) {
 	p := &trial.Pace{Source: source, Rate: t.rate, Random: rand.New(rand.NewPCG(1, 2))}
 	counted := p.Count(t.duration)
-	warm := min(counted, max(30, t.rate)) // at the same rate, since a relay adapts to its traffic
+	warm := min(counted, max(60, t.rate)) // at the same rate, since a relay adapts to its traffic
 	b := trial.NewBroker(warm + counted)
 	p.Send = func(ctx context.Context, n int, m outbox.Message) error {
 		defer b.Sent(n)
