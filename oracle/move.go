@@ -45,7 +45,7 @@ LOB (state) STORE AS (NOCACHE LOGGING)`},
 		Value: func(c sqlmove.Column, mark string) string {
 			switch {
 			case c.Name == "available_at":
-				return strings.Replace(farInstant, "?", mark, 1)
+				return base.FarTime(mark)
 			case c.Kind == sqlmove.Time:
 				return base.Time(mark)
 			}
@@ -99,10 +99,12 @@ func moveArg(c sqlmove.Column, value any) any {
 }
 
 func moveCheck(c sqlmove.Column, r *dialect.Record) error {
-	const year2000, reach = 946684800e6, (1<<31 - 1) * 1e6 // see instant
+	const year2000, reach = 946684800e6, (1<<31 - 1) * 1e6 // see instant and farInstant
 	if at, ok := c.Field(r).(*int64); ok && c.Kind == sqlmove.Time {
-		shelved := c.Name == "available_at" && *at >= sqlstore.ShelfStart(0) && *at < sqlstore.ShelfStart(dialect.MaxShelves)
-		if !shelved && (*at < year2000-reach || *at > year2000+reach) {
+		switch due := c.Name == "available_at"; {
+		case due && (*at < -60*reach || *at > 60*reach):
+			return errors.New("is more than 4000 years from 1970")
+		case !due && (*at < year2000-reach || *at > year2000+reach):
 			return errors.New("is not between 1932 and 2068")
 		}
 	}

@@ -53,7 +53,7 @@ const (
 	instant  = `TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((? - 946684800000000) / 1000000, 'SECOND')`
 )
 
-// muchLater and farInstant are like later and instant, but count minutes and so reach the shelves. A fraction of a
+// muchLater and farInstant are like later and instant, but count minutes and so reach any due time. A fraction of a
 // minute may be off by a nanosecond, until a column rounds it. So only whole minutes may be compared.
 const (
 	longInterval = `NUMTODSINTERVAL(? / 60000000, 'MINUTE')`

@@ -23,8 +23,9 @@ func (s *store) SQL() optional.SQL {
 		Read: read, Write: s.write, LockLane: s.lockLane, Promote: s.promote, Classify: engine{}.Classify, Denied: isDenied,
 
 		Expand: s.name, Mark: ":", Limit: "SELECT %s FETCH FIRST %d ROWS ONLY", Now: now,
-		Micros: func(time string) string { return "{micros " + time + " - " + epoch + "}" },
-		Time:   func(mark string) string { return strings.Replace(instant, "?", mark, 1) },
+		Micros:  func(time string) string { return "{micros " + time + " - " + epoch + "}" },
+		Time:    func(mark string) string { return strings.Replace(instant, "?", mark, 1) },
+		FarTime: func(mark string) string { return strings.Replace(farInstant, "?", mark, 1) },
 
 		ID: "t.id", Key: "t.key", Content: content, BinaryReason: true,
 		State:  "CASE t.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END",

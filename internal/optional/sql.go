@@ -38,6 +38,8 @@ type SQL struct {
 	// converts a placeholder with microseconds to a time.
 	Now          string
 	Micros, Time func(string) string
+	// FarTime, if set, replaces Time where a statement stores a due time, which may be centuries ahead.
+	FarTime func(string) string
 	// Length is the function that counts a value's bytes.
 	Length string
 	// Source, if set, rewrites the query of an INSERT into the given columns.

@@ -9,9 +9,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
-// TestMoveKeepsShelves checks that a move stores a shelf's times to the microsecond, although they are more than 2^31
+// TestMoveKeepsFarTimes checks that a move stores due times to the microsecond, although they are more than 2^31
 // seconds away.
-func TestMoveKeepsShelves(t *testing.T) {
+func TestMoveKeepsFarTimes(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		ctx, move := t.Context(), f.Store.(dialect.Mover).Move(f.DB)
 		f.OK(move.Claim(ctx))
@@ -23,7 +23,7 @@ func TestMoveKeepsShelves(t *testing.T) {
 				Seq: 1, State: dialect.Retry, AvailableAt: at, ID: make([]byte, 16), Topic: []byte("t"), Type: []byte("y"), Headers: []byte("{}"),
 			}
 		}
-		times := []int64{first, first + 1, end - 20_000_003, end - 1}
+		times := []int64{first - 1, first, first + 1, end - 20_000_003, end - 1, end}
 		for _, at := range times {
 			r := retry(at)
 			f.OK(check(dialect.ParkedTable, &r))
@@ -36,9 +36,12 @@ func TestMoveKeepsShelves(t *testing.T) {
 			stored = append(stored, records[i].AvailableAt)
 		}
 		f.Is("times", stored, times)
-		for _, at := range []int64{first - 1, end} {
-			f.Says(check(dialect.ParkedTable, new(retry(at))), "2068")
+		for _, at := range []int64{-1 << 31 * 60e6, 1 << 31 * 60e6} {
+			f.Says(check(dialect.ParkedTable, new(retry(at))), "available_at", "4000 years")
 		}
+		late := retry(first)
+		late.CreatedAt = first
+		f.Says(check(dialect.ParkedTable, &late), "created_at", "2068")
 	})
 }
 

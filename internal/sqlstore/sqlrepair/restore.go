@@ -115,7 +115,7 @@ func (t *Tables) restore(ctx context.Context, tx *sql.Tx, rows []Row) error {
 	}
 	if rows[0].Due != 0 {
 		b := t.binds()
-		return insert(b, "available_at", b.time(rows[0].Due))
+		return insert(b, "available_at", t.e.FarTime(b.value(rows[0].Due)))
 	}
 	return t.e.Held(func(columns, values string) error { return insert(t.binds(), "seq, "+columns, "seq, "+values) })
 }

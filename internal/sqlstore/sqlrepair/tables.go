@@ -24,6 +24,9 @@ func New(e optional.SQL, db dialect.DB) *Tables {
 	if e.Ordered == nil {
 		e.Ordered = e.Read
 	}
+	if e.FarTime == nil {
+		e.FarTime = e.Time
+	}
 	return &Tables{e: e, db: db}
 }
 

@@ -89,6 +89,7 @@ var tests = []test{
 	{"UndoWithoutDueTime", testUndoWithoutDueTime},
 	{"ReplayOrdersDiscarded", testReplayOrdersDiscarded},
 	{"NewIDsAfterAReplay", testNewIDsAfterAReplay},
+	{"FarDueTimes", testFarDueTimes},
 	{"Undo", (*Fixture).checkUndo},
 	{"OperatorWaitsForTheLane", testOperatorWaitsForTheLane},
 	{"Waits", testWaits},

@@ -8,6 +8,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/frozen"
 	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
 )
@@ -131,6 +132,23 @@ func testNewIDsAfterAReplay(f *Fixture) {
 	f.Is("counted", f.number(box.ReplayWith(ctx, both, outbox.ReplayOptions{NewIDs: true, DryRun: true})), 4)
 	f.Is("copied", f.number(box.ReplayWith(ctx, outbox.Filter{All: true}, outbox.ReplayOptions{NewIDs: true})), 4)
 	f.Is("ready", f.ReadyTopics(), "[a3 a1 a2 a3 a4]")
+}
+
+// An undo and a move keep a due time that is decades ahead, like that of a notice of a loss.
+func testFarDueTimes(f *Fixture) {
+	ctx, box := f.Context(), f.bound()
+	f.Insert(delayed(frozen.LossDelay, Message("notice", "")))
+	due := f.dueTime()
+
+	mover, _ := dialect.As[dialect.Mover](f.Store)
+	check, err := mover.Move(f.DB).Checker(ctx)
+	f.OK(err)
+	r := dialect.Record{State: dialect.Scheduled, AvailableAt: due, ID: make([]byte, 16), Topic: []byte("t"), Type: []byte("y"), Headers: []byte("{}")}
+	f.Is("error of a move's check", check(dialect.ParkedTable, &r), nil)
+
+	f.discardEach("notice")
+	f.Is("restored", f.number(box.Replay(ctx, discarded, 0)), 1)
+	f.Is("due time", f.dueTime(), due)
 }
 
 // Released versions kept no due time.
