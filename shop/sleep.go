@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/lookout"
 	"github.com/outbox-suite/outbox/internal/pool"
 )
 
@@ -79,7 +79,7 @@ func (s *server) prepareSleep(ctx context.Context) (n night, ok bool) {
 	return n, true
 }
 
-// nextDue returns the time until the outbox has work, or 0 if it cannot tell. It stops searching
+// nextDue returns the time until the outbox has work, or 0 if it cannot tell. It may stop searching
 // once it finds a message that is due in no more than the duration soon.
 func (m *Member) nextDue(ctx context.Context, soon time.Duration) time.Duration {
 	b, served := m.bound()
@@ -91,26 +91,16 @@ func (m *Member) nextDue(ctx context.Context, soon time.Duration) time.Duration 
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	const page = 100
-	began, due := time.Now(), forever
-	for after := int64(0); due > soon; {
-		list, err := b.Store().Parked(ctx, b.DB(), dialect.Filter{States: []string{dialect.Scheduled, dialect.Retry}}, after, page)
-		if err != nil {
-			m.log.Warn("database stays awake, since the next due message is unknown", "error", err)
-			return 0
-		}
-		for i := range list {
-			due = min(due, list[i].DueIn.V)
-			after = list[i].Pos
-		}
-		if len(list) < page {
-			break
-		}
+	began := time.Now()
+	due, err := lookout.NextDue(ctx, b.Outbox, b.DB(), soon)
+	if err != nil {
+		m.log.Warn("database stays awake, since the next due message is unknown", "error", err)
+		return 0
 	}
 	if !m.empty(ctx) {
 		return 0
 	}
-	return due - time.Since(began)
+	return min(due, forever) - time.Since(began)
 }
 
 // tuckIn prepares the outbox for a sleep of length d: it updates the counts, and extends the relay's entry in the list

@@ -45,7 +45,9 @@ func TestFindsAllInOrder(t *testing.T) {
 		}))
 		return ids
 	}
-	park("job", frozen.LossDelay)
+	for range 4 { // more than a page
+		park("job", frozen.LossDelay)
+	}
 	notices := park(frozen.LostType, frozen.LossDelay)
 	requeued := park(frozen.UndecodableType, frozen.RequeuedDelay)
 	// The rows lie in the last lanes, which two statements share. The seqs run against the positions.
@@ -59,6 +61,11 @@ func TestFindsAllInOrder(t *testing.T) {
 		must(err)
 		if !slices.EqualFunc(losses, notices[:n-1], func(p dialect.Parked, id uuid.UUID) bool { return p.ID == id }) {
 			t.Errorf("%s: got %d notices, want the oldest %d in order", name, len(losses), n-1)
+		}
+		due, err := lookout.NextDue(ctx, o, db, 0)
+		must(err)
+		if want := frozen.RequeuedDelay; due > want || due < want/2 {
+			t.Errorf("%s: the next message is due in %v, want about %v", name, due, want)
 		}
 		found, _, err := lookout.RequeuedSince(ctx, o, db, 0)
 		must(err)

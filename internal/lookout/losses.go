@@ -1,8 +1,8 @@
 // Package lookout finds the parked messages that a receiver looks for every few seconds: notices of losses, and
-// undecodable messages that an operator has requeued.
+// undecodable messages that an operator has requeued. It also finds the next due time, for a shop that wants to sleep.
 //
 // No index has a message's type, so a list by type reads the whole parked table. This package searches by due time
-// instead. On an engine from another module, it can only list by type.
+// instead. On an engine from another module, it can only list.
 package lookout
 
 import (

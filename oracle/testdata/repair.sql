@@ -123,9 +123,27 @@ WITH due AS (SELECT p.key_hash, p.available_at FROM "SHOP"."OUTBOX_PARKED" p WHE
     AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') AND (p.available_at IS NULL OR p.attempts = 0 AND p.available_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP) AND (p.reason IS NULL OR p.reason = :3 OR p.reason >= :4 AND p.reason < :5))) SELECT COALESCE(SUM(k.n), 0) FROM (SELECT COUNT(*) AS n FROM due GROUP BY key_hash HAVING COUNT(available_at) > 0) k
 
 -- repair --
-SELECT p.pos FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (0,1)
+SELECT p.pos FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (0,1) AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'retry'
     AND p.state IN (:1)
-    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'retry' AND (p.attempts > 0 OR p.reason NOT IN (:2, :3, :4, :5, :6, :7, :8, :9)) ORDER BY p.lane, p.available_at FETCH FIRST 1 ROWS ONLY
+    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') AND (p.attempts > 0 OR p.reason NOT IN (:2, :3, :4, :5, :6, :7, :8, :9)) ORDER BY p.lane, p.available_at FETCH FIRST 1 ROWS ONLY
+
+-- repair --
+SELECT (EXTRACT(DAY FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)) FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (0) AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'scheduled'
+    AND p.state IN (:1) ORDER BY p.lane, p.available_at FETCH FIRST 1 ROWS ONLY
+
+-- repair --
+SELECT (EXTRACT(DAY FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)) FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (0) AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'retry'
+    AND p.state IN (:1)
+    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') ORDER BY p.lane, p.available_at FETCH FIRST 1 ROWS ONLY
+
+-- repair --
+SELECT (EXTRACT(DAY FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)) FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (1) AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'scheduled'
+    AND p.state IN (:1) ORDER BY p.lane, p.available_at FETCH FIRST 1 ROWS ONLY
+
+-- repair --
+SELECT (EXTRACT(DAY FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)) FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (1) AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'retry'
+    AND p.state IN (:1)
+    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') ORDER BY p.lane, p.available_at FETCH FIRST 1 ROWS ONLY
 
 -- repair --
 SELECT p.id, p.lane, p.replay, p.seq, p.revision, p.topic, p.type, p.key, p.key_hash, (EXTRACT(DAY FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)), (EXTRACT(DAY FROM (p.parked_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.parked_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.parked_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.parked_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)), (EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)), p.pos, p.attempts, p.reason, CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END, (EXTRACT(DAY FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)), CASE WHEN (headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> HEXTORAW('657261736564')) THEN 0 ELSE 1 END FROM "SHOP"."OUTBOX_PARKED" p WHERE 1 = 1
@@ -133,21 +151,21 @@ SELECT p.id, p.lane, p.replay, p.seq, p.revision, p.topic, p.type, p.key, p.key_
     AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') AND p.attempts = 0 AND p.available_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP) AND (p.reason IS NULL OR p.reason = :2 OR p.reason >= :3 AND p.reason < :4) ORDER BY p.pos FETCH FIRST 9 ROWS ONLY
 
 -- repair --
-SELECT p.id, p.seq, p.pos FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (0,1)
+SELECT p.id, p.seq, p.pos FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (0,1) AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'scheduled'
     AND p.type = :1
-    AND p.state IN (:2) AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'scheduled' AND p.available_at >= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:3 - 946684800000000) / 1000000, 'SECOND') ORDER BY p.lane, p.available_at
+    AND p.state IN (:2) AND p.available_at >= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:3 - 946684800000000) / 1000000, 'SECOND') ORDER BY p.lane, p.available_at
 
 -- repair --
-SELECT p.id, p.seq, p.pos FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (0,1)
+SELECT p.id, p.seq, p.pos FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (0,1) AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'retry'
     AND p.type = :1
     AND p.state IN (:2)
-    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'retry' AND p.available_at >= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:3 - 946684800000000) / 1000000, 'SECOND') ORDER BY p.lane, p.available_at
+    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') AND p.available_at >= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:3 - 946684800000000) / 1000000, 'SECOND') ORDER BY p.lane, p.available_at
 
 -- repair --
-SELECT p.id, p.seq, p.pos FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (0,1)
+SELECT p.id, p.seq, p.pos FROM "SHOP"."OUTBOX_PARKED" p WHERE p.lane IN (0,1) AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'retry'
     AND p.type = :1
     AND p.state IN (:2)
-    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') AND CASE p.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END = 'retry' AND p.available_at >= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:3 - 946684800000000) / 1000000, 'SECOND') AND p.available_at <= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:4 - 946684800000000) / 1000000, 'SECOND') ORDER BY p.lane, p.available_at
+    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00') AND p.available_at >= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:3 - 946684800000000) / 1000000, 'SECOND') AND p.available_at <= TIMESTAMP '2000-01-01 00:00:00' + NUMTODSINTERVAL((:4 - 946684800000000) / 1000000, 'SECOND') ORDER BY p.lane, p.available_at
 
 -- repair --
 SELECT r.id, r.lane, r.replay, r.seq, r.revision, r.topic, r.type, r.key, r.key_hash, (EXTRACT(DAY FROM (r.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (r.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (r.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (r.created_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)), (EXTRACT(DAY FROM (r.ready_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (r.ready_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (r.ready_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (r.ready_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)), (EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)), r.headers FROM "SHOP"."OUTBOX" r WHERE 1 = 1

@@ -133,9 +133,27 @@ WITH due AS (SELECT p.key_hash, p.available_at FROM [shop].[outbox_parked] AS p 
       AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND (p.available_at IS NULL OR p.attempts = 0 AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6)) AND (p.reason IS NULL OR p.reason = @p1 OR p.reason >= @p2 AND p.reason < @p3))) SELECT COALESCE(SUM(k.n), 0) FROM (SELECT COUNT(*) AS n FROM due GROUP BY key_hash HAVING COUNT(available_at) > 0) k
 
 -- repair --
-SELECT TOP (1) p.pos FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0,1)
+SELECT TOP (1) p.pos FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0,1) AND p.state = 'retry'
       AND p.state IN ('retry')
-      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND p.state = 'retry' AND (p.attempts > 0 OR p.reason NOT IN (@p1, @p2, @p3, @p4, @p5, @p6, @p7, @p8)) ORDER BY p.lane, p.available_at
+      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND (p.attempts > 0 OR p.reason NOT IN (@p1, @p2, @p3, @p4, @p5, @p6, @p7, @p8)) ORDER BY p.lane, p.available_at
+
+-- repair --
+SELECT TOP (1) DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.available_at) FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0) AND p.state = 'scheduled'
+      AND p.state IN ('scheduled') ORDER BY p.lane, p.available_at
+
+-- repair --
+SELECT TOP (1) DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.available_at) FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0) AND p.state = 'retry'
+      AND p.state IN ('retry')
+      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) ORDER BY p.lane, p.available_at
+
+-- repair --
+SELECT TOP (1) DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.available_at) FROM [shop].[outbox_parked] AS p WHERE p.lane IN (1) AND p.state = 'scheduled'
+      AND p.state IN ('scheduled') ORDER BY p.lane, p.available_at
+
+-- repair --
+SELECT TOP (1) DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.available_at) FROM [shop].[outbox_parked] AS p WHERE p.lane IN (1) AND p.state = 'retry'
+      AND p.state IN ('retry')
+      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) ORDER BY p.lane, p.available_at
 
 -- repair --
 SELECT TOP (9) p.id, p.lane, p.replay, p.seq, p.revision, p.topic, p.type, p.[key], p.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.created_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.parked_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CAST(SYSUTCDATETIME() AS datetime2(6))), p.pos, p.attempts, p.reason, p.state, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.available_at), CASE WHEN headers <> 0x657261736564 THEN 0 ELSE 1 END FROM [shop].[outbox_parked] AS p WHERE 1 = 1
@@ -143,21 +161,21 @@ SELECT TOP (9) p.id, p.lane, p.replay, p.seq, p.revision, p.topic, p.type, p.[ke
       AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND p.attempts = 0 AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6)) AND (p.reason IS NULL OR p.reason = @p1 OR p.reason >= @p2 AND p.reason < @p3) ORDER BY p.pos
 
 -- repair --
-SELECT p.id, p.seq, p.pos FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0,1)
+SELECT p.id, p.seq, p.pos FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0,1) AND p.state = 'scheduled'
       AND p.type = @p1 AND DATALENGTH(p.type) = DATALENGTH(@p1)
-      AND p.state IN ('scheduled') AND p.state = 'scheduled' AND p.available_at >= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) ORDER BY p.lane, p.available_at
+      AND p.state IN ('scheduled') AND p.available_at >= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) ORDER BY p.lane, p.available_at
 
 -- repair --
-SELECT p.id, p.seq, p.pos FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0,1)
+SELECT p.id, p.seq, p.pos FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0,1) AND p.state = 'retry'
       AND p.type = @p1 AND DATALENGTH(p.type) = DATALENGTH(@p1)
       AND p.state IN ('retry')
-      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND p.state = 'retry' AND p.available_at >= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) ORDER BY p.lane, p.available_at
+      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND p.available_at >= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) ORDER BY p.lane, p.available_at
 
 -- repair --
-SELECT p.id, p.seq, p.pos FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0,1)
+SELECT p.id, p.seq, p.pos FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0,1) AND p.state = 'retry'
       AND p.type = @p1 AND DATALENGTH(p.type) = DATALENGTH(@p1)
       AND p.state IN ('retry')
-      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND p.state = 'retry' AND p.available_at >= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND p.available_at <= CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) ORDER BY p.lane, p.available_at
+      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND p.available_at >= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND p.available_at <= CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) ORDER BY p.lane, p.available_at
 
 -- repair --
 SELECT TOP (2147483647) r.id, r.lane, r.replay, r.seq, r.revision, r.topic, r.type, r.[key], r.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), r.created_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), r.ready_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CAST(SYSUTCDATETIME() AS datetime2(6))), r.headers FROM [shop].[outbox] AS r WITH (READPAST, ROWLOCK, READCOMMITTEDLOCK) WHERE 1 = 1

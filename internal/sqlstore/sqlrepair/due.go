@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"fmt"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -61,16 +64,39 @@ func (t *Tables) due(ctx context.Context, lanes string, s Span) ([]dueRow, error
 	return sqlstore.List(ctx, t.db, t.e.Ordered, into, t.e.Expand(query), b.args...)
 }
 
+// FirstDue returns the earliest due time of the scheduled rows and of the retries that are not shelved, in Unix
+// microseconds. It returns [math.MaxInt64] if there are none.
+//
+// It takes a statement for each lane and state. With a list of lanes, a server may read and sort a whole lane.
+func (t *Tables) FirstDue(ctx context.Context, lanes int) (int64, error) {
+	first := int64(math.MaxInt64)
+	err := t.e.Ordered(ctx, t.db, func(tx *sql.Tx) error {
+		for lane := range lanes {
+			for _, state := range []string{dialect.Scheduled, dialect.Retry} {
+				rest, b := t.inState(strconv.Itoa(lane), state, "")
+				query := fmt.Sprintf(t.e.Limit, t.e.Micros("p.available_at")+rest+byDueTime, 1)
+				due := first // stays if there is no row
+				if _, err := sqlstore.QueryRow(ctx, tx, []any{&due}, t.e.Expand(query), b.args...); err != nil {
+					return err
+				}
+				first = min(first, due)
+			}
+		}
+		return nil
+	})
+	return first, err
+}
+
 // byDueTime is an order that only the index of due times has. In an Ordered transaction, it makes a statement
 // of [Tables.inState] use that index, whatever the statistics say.
 const byDueTime = " ORDER BY p.lane, p.available_at"
 
 // inState returns the FROM and WHERE clauses for the parked rows of some lanes in a state. An empty type matches all.
-// It repeats the filter's list of states as an equality, which [byDueTime] needs.
+// It puts the state in an equality before the filter's list of states. A server that searches by the list sorts for [byDueTime].
 func (t *Tables) inState(lanes, state, messageType string) (string, *binds) {
 	const parked = dialect.ParkedTable
 	where, args := t.e.Where(parked, dialect.Filter{Type: messageType, States: []string{state}})
-	rest := t.from(parked) + " WHERE p.lane IN (" + lanes + ")" + where + " AND " + aliased(t.e.State, parked) + " = '" + state + "'"
+	rest := t.from(parked) + " WHERE p.lane IN (" + lanes + ") AND " + aliased(t.e.State, parked) + " = '" + state + "'" + where
 	return rest, &binds{&t.e, args}
 }
 

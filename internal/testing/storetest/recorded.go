@@ -60,6 +60,8 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(err)
 	_, err = tables.HasFailedRetry(ctx, 2)
 	f.OK(err)
+	_, err = tables.FirstDue(ctx, 2)
+	f.OK(err)
 	_, err = tables.Backlog(ctx, 9)
 	f.OK(err)
 	_, err = tables.Due(ctx, 2, sqlrepair.Span{Type: "t", State: dialect.Scheduled, From: time.UnixMicro(now)})

@@ -95,6 +95,8 @@ var tests = []test{
 	{"Waits", testWaits},
 	{"WaitsInBacklog", testWaitsInBacklog},
 	{"BacklogCount", testBacklogCount},
+	{"NextDue", testNextDue},
+	{"NextDueReadsFew", testNextDueReadsFew},
 	{"FailedRetry", testFailedRetry},
 	{"BacklogOfOneType", testBacklogOfOneType},
 	{"Replay", testReplay},
