@@ -54,9 +54,11 @@ func (s *store) repairTx(ctx context.Context, db dialect.DB, do func(*sql.Tx) er
 	return s.withSettings(ctx, db, repairSettingsSQL, do)
 }
 
-// keySettingsSQL makes a search by key scan in primary key order, whatever the table statistics say.
+// keySettingsSQL makes a search use the index that has its order, whatever the table statistics say.
+// PostgreSQL 12 has no incremental sort.
 const keySettingsSQL = `SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
-    set_config('enable_sort', 'off', true), set_config('jit', 'off', true), set_config('idle_in_transaction_session_timeout', '30s', true)`
+    set_config('enable_sort', 'off', true), set_config('jit', 'off', true), set_config('idle_in_transaction_session_timeout', '30s', true),
+    CASE WHEN current_setting('enable_incremental_sort', true) IS NOT NULL THEN set_config('enable_incremental_sort', 'off', true) END`
 
 func (s *store) keyTx(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
 	return s.withSettings(ctx, db, keySettingsSQL, do)

@@ -8,7 +8,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/lookout"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
 )
@@ -97,6 +99,38 @@ func TestReplayWithoutStatistics(t *testing.T) {
 		f.OK(err)
 		if read > 50*matches {
 			t.Errorf("a step of %d messages read %d pages and rows", matches, read)
+		}
+	})
+}
+
+// With the statistics of an empty table, the planner would rather read whole lanes by key, and sort each.
+func TestStalePlanOfIdleReceiver(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		const jobs = `INSERT INTO {parked} (lane, id, topic, type, available_at)
+			SELECT n % 4, {uuid}, 't', 'y', now() + interval '1 day' + n * interval '1 second' FROM generate_series(1, `
+		f.Exec(`ALTER TABLE {parked} SET (autovacuum_enabled = false)`)
+		f.Exec(jobs + `1) AS n`)
+		f.Exec(`DELETE FROM {parked}`)
+		f.Exec(`ANALYZE {parked}`)
+		f.Exec(jobs + `50000) AS n`)
+		box, err := outbox.New(f.DB, engine.Dialect, outbox.Config{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix, Lanes: f.Tables.Lanes})
+		f.OK(err)
+		session, err := f.Single().Conn(t.Context())
+		f.OK(err)
+		defer session.Close()
+		look := func() {
+			_, err := lookout.Losses(t.Context(), box, session, 1)
+			f.OK(err)
+			_, _, err = lookout.RequeuedSince(t.Context(), box, session, 0)
+			f.OK(err)
+		}
+		var reads int64
+		f.Await("a count of the reads", func() bool {
+			reads, err = f.Store.(optional.Builtin).Reads(t.Context(), session, "{parked}", look)
+			return err == nil
+		})
+		if reads > 100 {
+			t.Errorf("a receiver's looks read %d pages and rows, want a few for each lane", reads)
 		}
 	})
 }
