@@ -57,8 +57,8 @@ func (d *driver) keepsEmptied(h *hold) bool {
 		return true
 	case d.turns.failsIn(h): // the next poll would only claim it again
 		return true
-	default:
-		return d.traffic.shared == 0 && d.now.Sub(h.claimedAt) < longHold
+	default: // without the timer, the release would come with a poll, which then claims the lane again
+		return d.traffic.shared == 0 && !d.reachedOrSetTimer(h.claimedAt.Add(longHold))
 	}
 }
 

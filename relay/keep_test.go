@@ -22,6 +22,7 @@ import (
 
 // A deployment says how a service runs. Each instance has a relay with the default settings.
 type deployment struct {
+	seed       uint64 // of the traffic
 	instances  int
 	committers int  // how many instances commit, or 0 for all
 	keys       int  // how many keys they use, or 0 for a thousand
@@ -61,9 +62,8 @@ func (listening) Listen(ctx context.Context, _ *sql.DB, _ func()) error {
 func deploy(t *testing.T, d deployment, test func(f *deployed)) {
 	t.Helper()
 	listed(t, 8, func(t *testing.T, m *memory, _ *outbox.Outbox) {
-		const seed = 1
-		t.Logf("seed of the traffic: %d", seed)
-		f := &deployed{deployment: d, t: t, m: m, b: newService(nil), random: rand.New(rand.NewPCG(seed, 0))}
+		t.Logf("seed of the traffic: %d", d.seed)
+		f := &deployed{deployment: d, t: t, m: m, b: newService(nil), random: rand.New(rand.NewPCG(d.seed, 0))}
 		m.SingleWriter = d.oneWriter
 		m.Around = func(_ context.Context, op string, _ int, do func() error) error {
 			if op == "claim" {
@@ -171,16 +171,24 @@ func TestInstancesPublishTheirOwnMessages(t *testing.T) {
 	}
 }
 
-// The lane of a service's only key is never idle for long.
+// The lane of a service's only key is never idle for long. Its holder frees it every ten seconds, and then mostly loses it.
 func TestInstancesShareOneKey(t *testing.T) {
-	deploy(t, deployment{instances: 1, keys: 1}, func(f *deployed) {
-		f.traffic(10, 100)
-		f.scaleTo(3)
-		f.traffic(10, 400)
-		if claims, _ := f.traffic(10, 600); claims < 0.9 {
-			t.Errorf("%.2f claims for each message, want one", claims)
-		}
-	})
+	const runs = 40
+	var waited time.Duration
+	for seed := range uint64(runs) {
+		deploy(t, deployment{instances: 1, keys: 1, seed: seed}, func(f *deployed) {
+			f.traffic(10, 10)
+			f.scaleTo(3)
+			began := time.Now()
+			for claims := 0.0; claims < 0.8 && time.Since(began) < 5*time.Minute; {
+				claims, _ = f.traffic(10, 20)
+			}
+			waited += time.Since(began)
+		})
+	}
+	if mean, most := waited/runs, 25*time.Second; mean > most {
+		t.Errorf("the instances took %v on average to share the lane, want at most %v", mean, most)
+	}
 }
 
 // At five messages a second, a relay that keeps its lanes needs a claim for about every second one.
