@@ -27,14 +27,13 @@ func (t *trial) compareIdleConsumers(plain *outbox.Outbox) {
 		t.do("delayed %d messages", len(some))
 		t.must(commitTo(t.ctx, t.box, some...), "enqueue")
 	}
-	both := []*outbox.Outbox{plain, t.box}
-	for _, box := range both {
+	for _, box := range []*outbox.Outbox{plain, t.box} {
 		notice := outbox.Message{Topic: "jobs", Type: frozen.LostType, Delay: frozen.LossDelay}
 		t.must(commitTo(t.ctx, box, notice), "enqueue")
-		t.postpone(box, frozen.UndecodableType, 1, frozen.RequeuedDelay)
+		t.postpone(box, frozen.UndecodableType, 1, time.Hour)
 	}
 	t.compareCosts(plain, extraRows{what: fmt.Sprint(n, " delayed messages"), table: "{parked}", also: func(g *gauge) {
-		g.count("a list of requeued messages", func() error {
+		g.count("a look for requeued messages", func() error {
 			ids, err := lookout.Requeued(t.ctx, g.box, g.conn, longTime)
 			if err == nil && len(ids) != 1 {
 				t.fail("%d requeued messages are listed instead of 1", len(ids))
@@ -47,12 +46,7 @@ func (t *trial) compareIdleConsumers(plain *outbox.Outbox) {
 		})
 	}})
 
-	for _, box := range both {
-		_, err := box.Discard(t.ctx, outbox.Filter{Type: frozen.UndecodableType, States: []string{outbox.Retry}}, 0)
-		t.must(err, "discard")
-	}
-	t.postpone(t.box, job.Type, n, frozen.RequeuedDelay*3/4)
-	marks := make(map[*gauge]lookout.Mark)
+	t.postpone(t.box, job.Type, n, time.Hour)
 	t.compareCosts(plain, extraRows{what: fmt.Sprint(n, " delayed messages and as many retries"), table: "{parked}", also: func(g *gauge) {
 		g.count("the counts of a receiver", func() error {
 			_, err := g.box.Store().Stats(t.ctx, g.conn, 1)
@@ -63,14 +57,6 @@ func (t *trial) compareIdleConsumers(plain *outbox.Outbox) {
 			if err == nil && len(notices) != 1 {
 				t.fail("%d notices of losses are listed instead of 1", len(notices))
 			}
-			return err
-		})
-		g.count("a look for requeued messages", func() error {
-			found, next, err := lookout.RequeuedSince(t.ctx, g.box, g.conn, marks[g])
-			if found {
-				t.fail("a requeued message is found, and there is none")
-			}
-			marks[g] = next
 			return err
 		})
 	}})

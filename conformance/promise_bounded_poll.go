@@ -12,7 +12,7 @@ import (
 
 var idleCostFlat = Scenario{
 	Name:    "Poll/IdleCostFlat",
-	Promise: "a poll, a claim or a batch reads about as much beside a large done table as beside an empty one; so does an idle consumer beside many delayed messages and retries",
+	Promise: "a poll, a claim or a batch reads about as much beside a large done table as beside an empty one; so does an idle consumer beside many delayed messages",
 	lanes:   1,
 	run: func(t *trial) {
 		plain, n := t.second(), t.size(20_000, 4000)

@@ -89,9 +89,9 @@ func TestRunningReceiverFindsARequeue(t *testing.T) {
 	for name, then := range map[string]func(*fixture){
 		"before a relay": func(*fixture) {},
 		"after a relay":  postpone,
-		"with a deadline": func(f *fixture) { // in half a minute
+		"with a deadline": func(f *fixture) { // in half an hour
 			postpone(f)
-			f.exec(`UPDATE outbox_parked SET available_at = available_at - 3570000000 WHERE type = 'outbox.undecodable'`)
+			f.exec(`UPDATE outbox_parked SET available_at = available_at - 1800000000 WHERE type = 'outbox.undecodable'`)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -104,7 +104,6 @@ import (
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/lookout"
 	"github.com/outbox-suite/outbox/internal/position"
 )
 
@@ -209,8 +208,6 @@ type Receiver struct {
 	unmixed         atomic.Bool   // Publish has found no producer in the outbox
 	// identity is the digest of the outbox's identity, or "" if that has none. It is nil until it has been read.
 	identity atomic.Pointer[string]
-	// redecoded marks the last search for requeued messages that left none. Only maintain uses it.
-	redecoded lookout.Mark
 
 	mu            sync.Mutex
 	state         outbox.ReceiverState

@@ -104,23 +104,6 @@ func (r *Receiver) noteUndecodable(ctx context.Context, m *outbox.Message) {
 // Only a receiver has the settings for that, and only it can give a message its id and key. So a relay leaves such
 // messages among the retries.
 func (r *Receiver) redecode(ctx context.Context) error {
-	brief, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	found, next, err := lookout.RequeuedSince(brief, r.outbox, r.outbox.DB(), r.redecoded)
-	if err != nil {
-		return r.wrap(findRequeued, err)
-	}
-	if found {
-		if err := r.replaceAll(ctx); err != nil {
-			return err
-		}
-	}
-	r.redecoded = next
-	return nil
-}
-
-// replaceAll calls replace for all requeued messages.
-func (r *Receiver) replaceAll(ctx context.Context) error {
 	ids, err := r.allRequeued(ctx)
 	if err != nil {
 		return err

@@ -57,7 +57,7 @@ func forOperator(it *window.Item) error {
 		return nil
 	case it.Parked() && frozen.Redecodes(it.Headers) && frozen.KindOf(it.Row.LastReason) != frozen.Requeued:
 		// An operator has requeued it. Receivers look for it among the retries.
-		return &handling.LaterError{Err: errors.New(frozen.RequeuedPrefix + reason), Delay: frozen.RequeuedDelay}
+		return &handling.LaterError{Err: errors.New(frozen.RequeuedPrefix + reason), Delay: time.Hour}
 	default:
 		return Permanent(errors.New("undecodable: " + reason))
 	}

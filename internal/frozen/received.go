@@ -31,9 +31,6 @@ const (
 // LossDelay is the delay of a notice. No relay of any release delivers a scheduled message, and every move and backup keeps it.
 const LossDelay = 50 * 365 * 24 * time.Hour
 
-// RequeuedDelay is how long a relay of any release postpones a requeued undecodable message. Receivers find it by that due time.
-const RequeuedDelay = time.Hour
-
 // Redecodes reports whether a receiver can decode an undecodable message again. Older releases kept no
 // [DeliveryHeader], but a plain message needs none.
 func Redecodes(headers map[string]string) bool {

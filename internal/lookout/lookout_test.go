@@ -49,7 +49,7 @@ func TestFindsAllInOrder(t *testing.T) {
 		park("job", frozen.LossDelay)
 	}
 	notices := park(frozen.LostType, frozen.LossDelay)
-	requeued := park(frozen.UndecodableType, frozen.RequeuedDelay)
+	requeued := park(frozen.UndecodableType, time.Hour)
 	// The rows lie in the last lanes, which two statements share. The seqs run against the positions.
 	_, err = db.ExecContext(ctx, `UPDATE outbox_parked SET lane = 990 + pos % 34;
 		UPDATE outbox_parked SET state = 'retry', seq = 1000 - pos WHERE type = 'outbox.undecodable'`)
@@ -64,15 +64,13 @@ func TestFindsAllInOrder(t *testing.T) {
 		}
 		due, err := lookout.NextDue(ctx, o, db, 0)
 		must(err)
-		if want := frozen.RequeuedDelay; due > want || due < want/2 {
+		if want := time.Hour; due > want || due < want/2 {
 			t.Errorf("%s: the next message is due in %v, want about %v", name, due, want)
 		}
-		found, _, err := lookout.RequeuedSince(ctx, o, db, 0)
-		must(err)
 		ids, err := lookout.Requeued(ctx, o, db, time.Hour)
 		must(err)
-		if !found || !slices.EqualFunc(ids, requeued, func(a [16]byte, b uuid.UUID) bool { return a == b }) {
-			t.Errorf("%s: got %v and %d requeued messages, want true and %d in order", name, found, len(ids), n)
+		if !slices.EqualFunc(ids, requeued, func(a [16]byte, b uuid.UUID) bool { return a == b }) {
+			t.Errorf("%s: got %d requeued messages, want %d in order", name, len(ids), n)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
@@ -121,7 +122,7 @@ func TestStalePlanOfIdleReceiver(t *testing.T) {
 		look := func() {
 			_, err := lookout.Losses(t.Context(), box, session, 1)
 			f.OK(err)
-			_, _, err = lookout.RequeuedSince(t.Context(), box, session, 0)
+			_, err = lookout.Requeued(t.Context(), box, session, time.Hour)
 			f.OK(err)
 		}
 		var reads int64

@@ -172,12 +172,6 @@ SELECT p.id, p.seq, p.pos FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0,1)
       AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND p.available_at >= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) ORDER BY p.lane, p.available_at
 
 -- repair --
-SELECT p.id, p.seq, p.pos FROM [shop].[outbox_parked] AS p WHERE p.lane IN (0,1) AND p.state = 'retry'
-      AND p.type = @p1 AND DATALENGTH(p.type) = DATALENGTH(@p1)
-      AND p.state IN ('retry')
-      AND (p.state <> 'retry' OR p.available_at < CAST('2110-01-01T00:00:00' AS datetime2(6))) AND p.available_at >= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND p.available_at <= CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) ORDER BY p.lane, p.available_at
-
--- repair --
 SELECT TOP (2147483647) r.id, r.lane, r.replay, r.seq, r.revision, r.topic, r.type, r.[key], r.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), r.created_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), r.ready_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CAST(SYSUTCDATETIME() AS datetime2(6))), r.headers FROM [shop].[outbox] AS r WITH (READPAST, ROWLOCK, READCOMMITTEDLOCK) WHERE 1 = 1
       AND r.id IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(@p1) WITH (id varchar(32) '$.i') AS i)
 

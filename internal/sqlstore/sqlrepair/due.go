@@ -18,13 +18,12 @@ import (
 // longestList is the most values that every server takes in a list.
 const longestList = 1000
 
-// A Span selects the parked rows of a type and a state that are due from one time to another, inclusive.
+// A Span selects the parked rows of a type and a state that are due at a time or later.
 type Span struct {
 	Type string
 	// State is [dialect.Scheduled] or [dialect.Retry].
 	State string
-	// Until is zero for no bound.
-	From, Until time.Time
+	From  time.Time
 }
 
 // dueRow is a row of a [Span].
@@ -56,9 +55,6 @@ func (t *Tables) Due(ctx context.Context, lanes int, s Span) ([][16]byte, error)
 func (t *Tables) due(ctx context.Context, lanes string, s Span) ([]dueRow, error) {
 	rest, b := t.inState(lanes, s.State, s.Type)
 	rest += " AND p.available_at >= " + b.time(s.From.UnixMicro())
-	if !s.Until.IsZero() {
-		rest += " AND p.available_at <= " + b.time(s.Until.UnixMicro())
-	}
 	query := "SELECT " + aliased(t.e.ID, dialect.ParkedTable) + ", p.seq, p.pos" + rest + byDueTime
 	into := func(r *dueRow) []any { return []any{&r.id, &r.seq, &r.pos} }
 	return sqlstore.List(ctx, t.db, t.e.Ordered, into, t.e.Expand(query), b.args...)

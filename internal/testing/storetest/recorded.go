@@ -66,10 +66,8 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(err)
 	_, err = tables.Due(ctx, 2, sqlrepair.Span{Type: "t", State: dialect.Scheduled, From: time.UnixMicro(now)})
 	f.OK(err)
-	for _, until := range []time.Time{{}, time.UnixMicro(all.Until)} {
-		_, err = tables.Due(ctx, 2, sqlrepair.Span{Type: "t", State: dialect.Retry, From: time.UnixMicro(now), Until: until})
-		f.OK(err)
-	}
+	_, err = tables.Due(ctx, 2, sqlrepair.Span{Type: "t", State: dialect.Retry, From: time.UnixMicro(now)})
+	f.OK(err)
 
 	checking := tables.Checking(map[string]string{"a": "b"})
 	for _, table := range []dialect.Table{dialect.ReadyTable, dialect.ParkedTable, dialect.DoneTable} {
