@@ -51,8 +51,8 @@ type Config struct {
 	// Default: 16 MiB.
 	BatchBytes int64
 	// Lease is how long a crashed relay's lanes wait for another relay. That includes lanes that were just emptied,
-	// since a relay keeps an empty lane for PollMax or a third of Lease, whichever is shorter. At least 1s. Default:
-	// 15s.
+	// since a relay may keep an empty lane for PollMax or a third of Lease, whichever is shorter. At least 1s.
+	// Default: 15s.
 	Lease time.Duration
 	// Turn is how long the relay stays in a lane with a backlog, or with messages that it cannot publish. It then
 	// releases the lane as soon as its calls have ended. Default: 2s.

@@ -191,6 +191,16 @@ func TestInstancesShareOneKey(t *testing.T) {
 	}
 }
 
+// With one key, a few in a hundred messages come while another instance holds their lane.
+func TestMessageInHeldLaneWaitsOnlyForTheRelease(t *testing.T) {
+	deploy(t, deployment{instances: 3, keys: 1}, func(f *deployed) {
+		f.traffic(10, 1000)
+		if _, p99 := f.traffic(10, 1000); p99 > 8*queryTime {
+			t.Errorf("1%% of the messages waited over %v, want at most %v", p99, 8*queryTime)
+		}
+	})
+}
+
 // At five messages a second, a relay that keeps its lanes needs a claim for about every second one.
 func TestWhoKeepsEmptiedLanes(t *testing.T) {
 	for name, c := range map[string]struct {

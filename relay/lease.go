@@ -198,8 +198,12 @@ func (d *driver) release(h *hold) {
 	}, func(error) {
 		d.dropHold(h)
 		h.lane.changed = true
-		if h.missed && !h.lane.inBackoff(d.now) {
+		switch {
+		case h.lane.inBackoff(d.now):
+		case h.missed:
 			d.polls.atOnce()
+		case d.traffic.shared > 0 && !d.keepsEmptied(h): // another instance may have had a wake-up during the hold
+			d.polls.advance()
 		}
 	})
 }

@@ -42,6 +42,9 @@ func (p *poller) atOnce() {
 	p.soon()
 }
 
+// advance starts the next poll at once. Unlike atOnce, it does not add further polls.
+func (p *poller) advance() { p.immediate = true }
+
 // soon brings the next poll forward, since activity suggests that more work is coming.
 func (p *poller) soon() {
 	p.interval = p.cfg.PollMin
