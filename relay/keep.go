@@ -11,7 +11,7 @@ import "time"
 const (
 	// An instance's traffic is light while its messages are lightGap apart on average, with bursts of up to lightBurst.
 	// That covers ten messages a second in two instances.
-	lightGap   = 160 * time.Millisecond
+	lightGap   = 140 * time.Millisecond
 	lightBurst = 20
 	// unwokenGap replaces lightGap for a claim without a wake-up, whose message gains nothing from a free lane.
 	unwokenGap = 4 * lightGap
