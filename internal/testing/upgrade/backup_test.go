@@ -99,12 +99,12 @@ func TestBackup(t *testing.T) {
 	})
 }
 
-// TestBackupOfSchema4 follows the manual's instructions for restoring a dump with generated values.
+// TestBackupOfSchema4 follows the changelog's instructions for restoring a dump with generated values.
 func TestBackupOfSchema4(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/operate/upgrading.md")
-	command := regexp.MustCompile(`(?m)^    (LC_ALL=C sed .*) <dump.sql`).FindSubmatch(manual)
+	changelog, err := os.ReadFile("../../../CHANGELOG.md")
+	command := regexp.MustCompile(`(?m)^    (LC_ALL=C sed .*) <dump.sql`).FindSubmatch(changelog)
 	if command == nil {
-		t.Fatal("docs/operate/upgrading.md has no sed command for dump.sql:", err)
+		t.Fatal("CHANGELOG.md has no sed command for dump.sql:", err)
 	}
 	onEach(t, func(t *testing.T, e engine, server string) {
 		if e.name != "mysql" {

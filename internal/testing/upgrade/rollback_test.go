@@ -157,7 +157,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 		released.run(t, "", "resume", "--topic", "paused")
 		released.run(t, "", "pace", "--topic", "paced", "--off")
 	} else {
-		released.run(t, "", "requeue", "--state", "retry") // frees shelved messages; see docs/operate/upgrading.md
+		released.run(t, "", "requeue", "--state", "retry") // frees shelved messages; see 0.4.0 in CHANGELOG.md
 	}
 	released.run(t, "", "requeue", "--state", "dead")
 	released.run(t, "", "requeue", "--state", "scheduled")
@@ -297,7 +297,7 @@ func (l *load) produce(name string, by *work, enqueue func([]outbox.Message)) (s
 }
 
 // migrate runs today's migration. On MariaDB no released program starts meanwhile, because its check can
-// miss the indexes of a table under DDL; see docs/operate/upgrading.md.
+// miss the indexes of a table under DDL; see 0.5.0 in CHANGELOG.md.
 func (l *load) migrate(current *outbox.Outbox, e engine) error {
 	if e.name == "mariadb" {
 		l.starting.Lock()
