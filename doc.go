@@ -78,11 +78,11 @@ package outbox
 //   - write.go enqueues and cancels messages, and counts revisions.
 //   - wake.go wakes relays after a commit.
 //   - look.go counts messages and lists the parked ones. find.go finds them by id or key, and lists the done ones.
-//   - filter.go validates a filter, and converts it for internal/selection.
+//   - filter.go validates a filter, and converts it for internal/operators/selection.
 //   - repair.go requeues and discards messages, and replay.go replays them or undoes a discard. Both yield the type in
-//     selection.go, and internal/selection decides what it holds.
+//     selection.go, and internal/operators/selection decides what it holds.
 //   - edit.go selects edits, and editor.go checks and makes each.
 //   - purge.go removes old messages, and erases a key.
-//   - control.go sets pauses, rate limits and TTLs, and awaits the relays. internal/control stores them.
+//   - control.go sets pauses, rate limits and TTLs, and awaits the relays. internal/operators/control stores them.
 //   - consumers.go shows receivers, moves their positions, and takes over their outbox.
 //   - operator.go records actions in the audit log.

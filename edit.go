@@ -15,10 +15,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/selection"
-	"github.com/outbox-suite/outbox/internal/spool"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/operators/control"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
+	"github.com/outbox-suite/outbox/internal/operators/spool"
 )
 
 // ErrNotDead means that an [Edit] changed nothing, because of its message's state, or because there is no such message.

@@ -14,15 +14,15 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/batchsize"
-	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/media"
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/selection"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/media"
+	"github.com/outbox-suite/outbox/internal/operators/control"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // An editor checks and makes edits, one at a time.

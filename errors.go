@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/sqltx"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // Errors to test for with [errors.Is].

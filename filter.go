@@ -13,10 +13,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/selection"
-	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
+	"github.com/outbox-suite/outbox/internal/operators/control"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // Filter selects messages for an operator. All fields that are set must match. Methods that

@@ -10,9 +10,9 @@ import (
 	"sync"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/seat"
-	"github.com/outbox-suite/outbox/internal/sqltx"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
+	"github.com/outbox-suite/outbox/internal/handling"
 )
 
 // Tx is the open transaction that carries the business change. *sql.Tx implements it, and an
@@ -59,7 +59,7 @@ const DefaultPrefix = "outbox"
 // them. It is safe for concurrent use.
 type Outbox struct {
 	engineHolder
-	consumerSeat //nolint:unused // seat.Take uses it
+	consumerSeat //nolint:unused // handling.TakeSeat uses it
 
 	db      *sql.DB
 	tables  dialect.Tables
@@ -72,10 +72,10 @@ type Outbox struct {
 	nesting sqltx.Nesting
 }
 
-// These names are unexported, so only this module can call engine.Of and seat.Take.
+// These names are unexported, so only this module can call engine.Of and handling.TakeSeat.
 type (
 	engineHolder = engine.Holder
-	consumerSeat = seat.Seat //nolint:unused // seat.Take uses it
+	consumerSeat = handling.Seat //nolint:unused // handling.TakeSeat uses it
 )
 
 func (o *Outbox) engine() *engine.Engine { return engine.Of(o) }

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/batchsize"
-	"github.com/outbox-suite/outbox/internal/selection"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlkey"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // Purge deletes up to limit done messages (0 means all) that were settled at least olderThan

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/outbox-suite/outbox/internal/selection"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // Requeue retries dead letters or other parked messages now. It resets the attempts of dead ones. All keep their

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/outbox-suite/outbox/internal/configerr"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/selection"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/helpers/configerr"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // Replay publishes done messages again, oldest first. Each returns to ready with the same id,

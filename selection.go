@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/outbox-suite/outbox/internal/selection"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // A Selection holds the messages that a requeue, edit, discard, undo or replay will change. Show it to a person, and then

@@ -13,11 +13,11 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/diagnose"
-	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
-	"github.com/outbox-suite/outbox/internal/startup"
+	"github.com/outbox-suite/outbox/internal/engines/diagnose"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/engines/startup"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // WaitForDatabase returns when the database answers. Call it before [Outbox.Migrate] or [Outbox.Check] if the

@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqltx"
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
 )
 
 // Enqueue writes messages in tx, usually with one statement, and returns their ids in order. The

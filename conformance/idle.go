@@ -7,11 +7,10 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backlog"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/lookout"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/handling/lookout"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // compareIdleConsumers parks many messages in t.box, and compares the calls that an idle consumer repeats there and
@@ -41,7 +40,7 @@ func (t *trial) compareIdleConsumers(plain *outbox.Outbox) {
 			return err
 		})
 		g.count("a look for a failed retry", func() error {
-			_, err := backlog.HasFailedRetry(t.ctx, engine.Of(g.box), g.conn, t.tables.Lanes)
+			_, err := lookout.HasFailedRetry(t.ctx, engine.Of(g.box), g.conn, t.tables.Lanes)
 			return err
 		})
 	}})

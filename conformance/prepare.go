@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/diagnose"
+	"github.com/outbox-suite/outbox/internal/engines/diagnose"
 	"github.com/outbox-suite/outbox/move"
 )
 

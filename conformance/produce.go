@@ -16,8 +16,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // message returns a message with the key's next revision and a random payload. An empty key

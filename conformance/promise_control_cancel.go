@@ -14,8 +14,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // canceler takes a delayed message back, and reports whether it came in time.

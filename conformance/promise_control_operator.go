@@ -6,7 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/selection"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // The seed fixes the random choices, but a rerun can still differ after a command with a limit.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/outbox-suite/outbox/consumer"
-	"github.com/outbox-suite/outbox/internal/sqltx"
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
 	"github.com/outbox-suite/outbox/receive"
 )
 

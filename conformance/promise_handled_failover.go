@@ -10,8 +10,8 @@ import (
 
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/sqltx"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
 	"github.com/outbox-suite/outbox/relay"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 

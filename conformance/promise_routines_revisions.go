@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
-	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 var routineRevisions = Scenario{

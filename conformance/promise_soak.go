@@ -19,10 +19,10 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/harness/child"
 	"github.com/outbox-suite/outbox/internal/harness/proxy"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 

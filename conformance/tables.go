@@ -11,9 +11,9 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
 )
 
 // This file creates and drops a scenario's tables.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
 	"github.com/outbox-suite/outbox/internal/harness/child"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
-	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 // Target describes the engine and server under test, and the faults they allow. Dialect

@@ -7,8 +7,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/configerr"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/helpers/configerr"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // An outbox words its remedies for the caller of outbox.New or of the command. The caller of Open

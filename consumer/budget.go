@@ -11,9 +11,9 @@ import (
 	"weak"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/engines/pool"
 )
 
 // A budget admits the handlers of all consumers that share a pool. It leaves connections for the relays, the receivers,

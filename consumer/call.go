@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/relay"
 )
 

@@ -81,9 +81,9 @@ package consumer
 //   - handle.go registers handlers, and settings.go has their limits. unknown.go has the types without one.
 //   - share.go says whose transactions may be shared.
 //   - apply.go takes a relay's messages. transaction.go records them, and call.go calls the handler.
-//   - internal/once/ retries that transaction, and resolves a commit without an answer.
+//   - internal/handling/once/ retries that transaction, and resolves a commit without an answer.
 //   - withouttx.go calls a handler that has no transaction, and records its message afterwards.
-//   - internal/trail/ has what a handler checks after a failover.
+//   - internal/handling/trail/ has what a handler checks after a failover.
 //   - early.go deals with a commit in the middle of a handler.
 //   - budget.go shares a pool among handlers, pace.go a single write lock, and conflict.go ends their deadlocks.
 
@@ -100,13 +100,13 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/internal/configerr"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
+	"github.com/outbox-suite/outbox/internal/engines/startup"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/sqltx"
-	"github.com/outbox-suite/outbox/internal/startup"
-	"github.com/outbox-suite/outbox/internal/trail"
+	"github.com/outbox-suite/outbox/internal/handling/trail"
+	"github.com/outbox-suite/outbox/internal/helpers/configerr"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )

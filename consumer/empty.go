@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/passthrough"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/relay"
 )
 

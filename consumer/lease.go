@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/trail"
+	"github.com/outbox-suite/outbox/internal/handling/trail"
 )
 
 // nextStep returns the step of a handler's transaction in its lane's trail.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/configerr"
-	"github.com/outbox-suite/outbox/internal/startup"
+	"github.com/outbox-suite/outbox/internal/engines/startup"
+	"github.com/outbox-suite/outbox/internal/helpers/configerr"
 )
 
 // Open returns a consumer with its own outbox in db. The tables have cfg.Name as their prefix. Open

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // beginWrite waits for a turn at the engine's single write lock, if it has one, or until ctx ends. Handlers' transactions and the records of

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/sqltx"
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
 )
 
 // Ready returns nil if the consumer can receive and handle messages, and otherwise says why not. It combines

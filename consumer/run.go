@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/configerr"
-	"github.com/outbox-suite/outbox/internal/seat"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/helpers/configerr"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -31,7 +31,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("consumer: %w", configerr.Nest(err, "Relay"))
 	}
-	leave, err := seat.Take(c.outbox, c.cfg.Name)
+	leave, err := handling.TakeSeat(c.outbox, c.cfg.Name)
 	if err != nil {
 		return fmt.Errorf("consumer: %w: %w", outbox.ErrInvalid, err)
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/outbox-suite/outbox/internal/sqltx"
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
 )
 
 // A shared transaction is a batch that calls an ordinary handler once for each message. It has no savepoints: one for

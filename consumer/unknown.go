@@ -7,7 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/relay"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/once"
-	"github.com/outbox-suite/outbox/internal/sqltx"
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
+	"github.com/outbox-suite/outbox/internal/handling/once"
 )
 
 // MaxKey is the longest key of a message, in bytes.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/configerr"
-	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/helpers/configerr"
 )
 
 // Config configures a move. The zero value works. A resumed move keeps its original Name and Done.

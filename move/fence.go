@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // fenceTarget fences the target. If the target turns out not to be empty, it removes the fence again.

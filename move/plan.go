@@ -12,9 +12,9 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
 // Plan counts what [Run] would carry, and checks that the target is empty and can store every row.

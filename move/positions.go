@@ -3,7 +3,7 @@ package move
 import (
 	"context"
 
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 )
 
 // copyPositions copies a consumer's positions. The inbox's fence keeps them from passing a message that was not copied.

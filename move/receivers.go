@@ -6,8 +6,8 @@ import (
 	"errors"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 )
 
 // copyReceivers lists a consumer's receivers on the target, as stopped. So the consumer is not new there, and keeps its start.

@@ -5,7 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 var _ dialect.Auditor = (*store)(nil)

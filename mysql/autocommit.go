@@ -5,7 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/engines/pool"
 )
 
 // This file runs single statements without BEGIN and COMMIT, which would be most of their cost. Each function holds on

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
 )
 
 var _ optional.Bounder = (*store)(nil)

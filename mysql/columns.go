@@ -1,6 +1,6 @@
 package mysql
 
-import "github.com/outbox-suite/outbox/internal/sqlstore"
+import "github.com/outbox-suite/outbox/internal/engines/sqlstore"
 
 // The columns of a message. routines.go has a list of its own, so that a change here alters no released routine.
 const (

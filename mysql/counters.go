@@ -8,7 +8,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // InnoDB keeps each AUTO_INCREMENT counter above the rows of its own table. Only the ready table's counter can fall

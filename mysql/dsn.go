@@ -13,8 +13,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/outbox-suite/outbox/internal/login"
-	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/internal/engines/login"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 // errDSN replaces driver errors that might quote the DSN.
@@ -58,7 +58,7 @@ func parse(dsn string) (*mysql.Config, url.Values, error) {
 		return parseDriverForm(dsn[:end], query)
 	}
 	u, err := url.Parse(dsn)
-	if err != nil || u.Opaque != "" || u.Fragment != "" || redact.TornAfterHost(dsn) {
+	if err != nil || u.Opaque != "" || u.Fragment != "" || secret.TornAfterHost(dsn) {
 		return nil, nil, errDSN
 	}
 	if u.Path == "" && strings.Contains(u.RawQuery, "@") { // an unescaped question mark split the password

@@ -4,7 +4,7 @@ import (
 	"reflect"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlmove"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlmove"
 )
 
 // Move implements [dialect.Mover]. The fence checks a user variable, because a trigger that read

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // This file runs the statements of a migration step in a way that lets producers and relays keep working.

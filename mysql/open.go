@@ -9,8 +9,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/login"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/engines/login"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 const poolSize = 20

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 var _ dialect.ReadyDiscarder = (*store)(nil)

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/batchsize"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 var _ dialect.Partitioner = (*store)(nil)

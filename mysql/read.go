@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // A transaction costs three extra round trips, but a read of messages needs one. Without it, the read could be stale,

@@ -11,7 +11,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // A relative is a distributed database that speaks MySQL's protocol. The zero value stands for MySQL and MariaDB.

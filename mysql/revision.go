@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 var _ dialect.Reviser = (*store)(nil)

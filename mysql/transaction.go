@@ -9,7 +9,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/engines/pool"
 )
 
 // A transaction rolls back when its context ends. Package sql would do that too, but in the background, so a

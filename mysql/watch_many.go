@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // By default MySQL keeps 250 tables open for a session, and opening another takes milliseconds. So a watch over many

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // The store is no [optional.VerifyingRecorder]: at REPEATABLE READ, an insert locks the rows that it reads. A handler

@@ -12,7 +12,7 @@ import (
 
 	goora "github.com/sijms/go-ora/v2"
 
-	"github.com/outbox-suite/outbox/internal/login"
+	"github.com/outbox-suite/outbox/internal/engines/login"
 )
 
 // accepted lists the valid values of some options. go-ora would silently treat any other value as the default, or as

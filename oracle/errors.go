@@ -12,8 +12,8 @@ import (
 	"github.com/sijms/go-ora/v2/network"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/login"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/login"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 

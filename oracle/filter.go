@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // filtered is a statement with a slot for a filter's conditions. It is split before names

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/diagnose"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/diagnose"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // Migrate runs the missing versions, and repairs emptied tables, the id and counters. It

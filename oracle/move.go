@@ -11,8 +11,8 @@ import (
 	driver "github.com/sijms/go-ora/v2"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlmove"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlmove"
 )
 
 // Move implements [dialect.Mover].

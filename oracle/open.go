@@ -13,8 +13,7 @@ import (
 	goora "github.com/sijms/go-ora/v2"
 	"github.com/sijms/go-ora/v2/configurations"
 
-	"github.com/outbox-suite/outbox/internal/redact"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 
@@ -81,7 +80,7 @@ var defaults = []struct {
 func complete(dsn string) (*account, *configurations.ConnectionConfig, error) {
 	dsn = secret.Trim(dsn)
 	u, err := url.Parse(dsn)
-	if err != nil || redact.TornAfterHost(dsn) || !strings.EqualFold(u.Scheme, "oracle") || u.Opaque != "" || u.Fragment != "" {
+	if err != nil || secret.TornAfterHost(dsn) || !strings.EqualFold(u.Scheme, "oracle") || u.Opaque != "" || u.Fragment != "" {
 		return nil, nil, errDSN
 	}
 	options, err := url.ParseQuery(u.RawQuery)

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/outbox-suite/outbox/internal/diagnose"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/diagnose"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // If the session's schema lacks a table, its name may resolve to a public synonym for another outbox's table. Inspect

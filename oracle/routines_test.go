@@ -7,8 +7,8 @@ import (
 	driver "github.com/sijms/go-ora/v2"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/diagnose"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/diagnose"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // marked returns the quoted names of the tables in set.

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqltx"
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
 )
 
 // Begin begins a native pgx transaction on a connection of db, for a consumer's handlers:

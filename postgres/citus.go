@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // On Citus, the coordinator takes each statement and sends it to the node that holds the tables. That adds these rules:

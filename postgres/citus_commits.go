@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // Citus reports a commit as done even if its second phase fails. The worker then keeps a prepared transaction, whose

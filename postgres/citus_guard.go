@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // A session on a Citus worker draws numbers from that worker's own range. Not every producer calls Check, so a

@@ -13,13 +13,13 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/outbox-suite/outbox/internal/login"
-	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/internal/engines/login"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 // parse returns the settings of a DSN with Open's defaults, and the source of its passwords.
 func parse(dsn string, password login.Source) (*pgx.ConnConfig, login.Source, error) {
-	if redact.Torn(dsn) {
+	if secret.Torn(dsn) {
 		return nil, nil, errDSN
 	}
 	config, err := pgx.ParseConfig(dsn)

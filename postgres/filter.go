@@ -3,8 +3,8 @@ package postgres
 import (
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlkey"
 )
 
 // filters returns the engine's conditions for operators' filters.

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // PollAbove implements [dialect.Sweeper].

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 var _ optional.Intake = (*store)(nil)

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // All statements follow these rules:

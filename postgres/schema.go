@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/diagnose"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/diagnose"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 //go:embed schema/*.sql

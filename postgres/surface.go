@@ -5,7 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // Surface locks nothing unless a message is due. It then moves the due messages in one

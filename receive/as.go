@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 )
 
 // As returns the first source in the chain of s that implements T, and reports whether there is one. The chain is s,

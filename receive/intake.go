@@ -7,9 +7,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 )
 
 // writeAtOnce leaves the whole transaction to the engine. It returns [errors.ErrUnsupported] if that cannot do it.

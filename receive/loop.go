@@ -6,7 +6,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 )
 
 // maxMarks bounds the header [frozen.ViaHeader], and so the longest loop that a receiver sees.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // maintain calls maintainOnce until ctx ends. It waits for longer after a slow call, so that its cost stays small in any outbox.

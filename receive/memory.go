@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 )
 
 // Memory is an optional interface of a [Sink]. It lets a source compare the broker's position with what the consumer has

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/relay"
 )
 

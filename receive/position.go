@@ -6,9 +6,9 @@ import (
 	"log/slog"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/pool"
-	"github.com/outbox-suite/outbox/internal/position"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/engines/pool"
+	"github.com/outbox-suite/outbox/internal/handling/position"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // keeper is the [position.Keeper] that a source gets. It limits the time of each call, and explains errors.

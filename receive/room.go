@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backlog"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/handling/lookout"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // This file keeps the backlog within its limit.
@@ -104,7 +104,7 @@ func (r *Receiver) countRoom(ctx context.Context, wasFull bool) (int, error) {
 	most := r.cfg.MaxBacklog/10 + 1
 	room := limit - stats.Ready
 	if room > 0 && room-stats.Retry-stats.Held < int64(most) { // otherwise the parked messages cannot matter
-		parked, err := backlog.Parked(ctx, r.engine, r.outbox.DB(), stats, limit)
+		parked, err := lookout.ParkedBacklog(ctx, r.engine, r.outbox.DB(), stats, limit)
 		if err != nil {
 			return 0, r.wrap("count the backlog", err)
 		}

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/operators/control"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // This file keeps a consumer's messages for its handlers. A relay that calls handlers marks the outbox. Any other

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )

@@ -5,8 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/brokerkind"
-	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
 // This file warns if another relay of the outbox publishes to another kind of broker. Each relay names its kinds in
@@ -18,7 +17,7 @@ import (
 // brokersOf returns the kinds of broker behind p, or nil if it knows none.
 func brokersOf(p Publisher) control.Brokers {
 	kinds := slices.Compact(slices.Sorted(slices.Values(kindsIn(p))))
-	if slices.Equal(kinds, []string{brokerkind.Other}) {
+	if slices.Equal(kinds, []string{control.OtherBroker}) {
 		return nil
 	}
 	return kinds
@@ -35,7 +34,7 @@ func kindsIn(p Publisher) (kinds []string) {
 		}
 		return kinds
 	}
-	return []string{brokerkind.Of(p)}
+	return []string{control.BrokerOf(p)}
 }
 
 // comparison is what a relay knows about the other relays' brokers.

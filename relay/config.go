@@ -8,8 +8,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // OnDead says what becomes of a key that has a dead letter.

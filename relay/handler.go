@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/trail"
+	"github.com/outbox-suite/outbox/internal/handling/trail"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 )
 

@@ -3,7 +3,7 @@ package relay
 import (
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/trail"
+	"github.com/outbox-suite/outbox/internal/handling/trail"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 

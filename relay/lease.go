@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 )
 
 // This file claims, renews and releases a lane's lease.

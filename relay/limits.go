@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 

@@ -10,14 +10,14 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/batchsize"
-	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/pool"
-	"github.com/outbox-suite/outbox/internal/quota"
-	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/pool"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
+	"github.com/outbox-suite/outbox/internal/operators/control"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // LogConfig configures a [Log]. The zero value works.
@@ -226,7 +226,7 @@ func (l *Log) attempted(e Attempted) {
 	}
 	l.log.Debug(l.word("publish failed", "handler failed"), "lane", e.Lane, "messages", len(e.Messages), "failed", failed, "took", e.Took)
 	for i, err := range e.Errors {
-		if quota.IsExceeded(err) {
+		if passthrough.IsOverQuota(err) {
 			l.repeats.add(lineKind{slog.LevelWarn, "broker throttles the relay", ""}, "error", err)
 			return
 		}

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 

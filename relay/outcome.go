@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
 // peers is what a relay knows about the outbox's other relays.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/relay/internal/gate"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // poller decides when to poll, and keeps the lanes that the last poll found.

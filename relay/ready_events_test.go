@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/readiness"
+	"github.com/outbox-suite/outbox/internal/operators/readiness"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/outboxtest"

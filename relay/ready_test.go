@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/publish/router"

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 )
 
 // This file spares the database while the broker is away, and ends the waits as soon as it is back.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/batchsize"
-	"github.com/outbox-suite/outbox/internal/pool"
-	"github.com/outbox-suite/outbox/internal/trail"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/pool"
+	"github.com/outbox-suite/outbox/internal/handling/trail"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/relay/internal/gate"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
 // opTakeOver is the Erred.Op of a takeover that has to wait.

@@ -3,8 +3,8 @@ package relay
 import (
 	"errors"
 
-	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 

@@ -1,7 +1,7 @@
 package relay
 
 import (
-	"github.com/outbox-suite/outbox/internal/quota"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -28,12 +28,12 @@ func (d *driver) noteQuota(c *call, errs []error) {
 	for i, it := range c.items {
 		switch {
 		case it.Flow.Class != c.Flow.Class: // it only shared the call, and its quota may be another
-			if quota.IsExceeded(errs[i]) && it.Head() {
+			if passthrough.IsOverQuota(errs[i]) && it.Head() {
 				it.Flow.Class.Throttle.End(d.now, 0, 0, 1)
 			}
 		case errs[i] == nil && it.Head():
 			accepted++
-		case quota.IsExceeded(errs[i]) && it.Head():
+		case passthrough.IsOverQuota(errs[i]) && it.Head():
 			refused++
 		}
 	}
@@ -42,7 +42,7 @@ func (d *driver) noteQuota(c *call, errs []error) {
 
 // waitsForQuota reports whether a message that has failed with err stays in its window.
 func (d *driver) waitsForQuota(it *window.Item, err error) bool {
-	if !quota.IsExceeded(err) || AskedDelay(err) > 0 || it.Kind == window.Suspect {
+	if !passthrough.IsOverQuota(err) || AskedDelay(err) > 0 || it.Kind == window.Suspect {
 		return false
 	}
 	return it.Throttled < maxThrottled && !it.Flow.Class.Throttle.Outage(d.now)

@@ -11,11 +11,11 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/quota"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/relay"
 )
 
-var errThrottled = quota.Exceeded(relay.Backpressure(errors.New("throttled")))
+var errThrottled = passthrough.OverQuota(relay.Backpressure(errors.New("throttled")))
 
 // A meter is a quota of requests for the topic "metered".
 type meter struct {

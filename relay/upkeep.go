@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/passthrough"
-	"github.com/outbox-suite/outbox/internal/readiness"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
+	"github.com/outbox-suite/outbox/internal/operators/readiness"
 )
 
 // upkeep runs the background jobs until ctx ends.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/configerr"
+	"github.com/outbox-suite/outbox/internal/helpers/configerr"
 	"github.com/outbox-suite/outbox/relay"
 )
 

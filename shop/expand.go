@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/schemaglob"
+	"github.com/outbox-suite/outbox/internal/operators/schemaglob"
 )
 
 func (e *Entry) isPattern() bool { return schemaglob.Is(e.Dialect, e.Schema) }

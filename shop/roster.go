@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/relay"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/pool"
-	"github.com/outbox-suite/outbox/internal/readiness"
+	"github.com/outbox-suite/outbox/internal/engines/pool"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/operators/readiness"
 	"github.com/outbox-suite/outbox/relay"
 )
 

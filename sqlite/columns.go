@@ -1,6 +1,6 @@
 package sqlite
 
-import "github.com/outbox-suite/outbox/internal/sqlstore"
+import "github.com/outbox-suite/outbox/internal/engines/sqlstore"
 
 // The columns of a message.
 const (

@@ -4,7 +4,7 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // These limits bound the search for the highest seq in use, because no index covers it.

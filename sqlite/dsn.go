@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/outbox-suite/outbox/internal/login"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/engines/login"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // Record implements [dialect.Inbox]. Like [store.Insert], it cannot be interrupted. It

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 var errNoPages = fmt.Errorf("only modernc's driver counts pages: %w", errors.ErrUnsupported)

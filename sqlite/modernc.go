@@ -11,7 +11,7 @@ import (
 
 	"modernc.org/sqlite"
 
-	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/engines/pool"
 	"github.com/outbox-suite/outbox/sqlite/internal/drivername"
 )
 

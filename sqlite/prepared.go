@@ -7,7 +7,7 @@ import (
 	"runtime"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // Compiling a statement of steady traffic costs more than running it, so the store keeps those few prepared.

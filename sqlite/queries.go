@@ -2,8 +2,8 @@ package sqlite
 
 import (
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // The statements use the placeholders of dialect.Expand. A list is one JSON array, which

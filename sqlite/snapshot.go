@@ -5,7 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 	"github.com/outbox-suite/outbox/sqlite/internal/astx"
 	"github.com/outbox-suite/outbox/sqlite/internal/code"
 )

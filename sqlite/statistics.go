@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/diagnose"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/diagnose"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // Without statistics, SQLite assumes that a table is large, and all plans are right. But an application's ANALYZE or

@@ -9,7 +9,7 @@ import (
 
 	"github.com/microsoft/go-mssqldb/msdsn"
 
-	"github.com/outbox-suite/outbox/internal/login"
+	"github.com/outbox-suite/outbox/internal/engines/login"
 )
 
 // harmless lists the settings of other clients that do not affect the login, the server's address or encryption. The

@@ -13,7 +13,7 @@ import (
 	mssql "github.com/microsoft/go-mssqldb"
 	"github.com/microsoft/go-mssqldb/msdsn"
 
-	"github.com/outbox-suite/outbox/internal/login"
+	"github.com/outbox-suite/outbox/internal/engines/login"
 )
 
 // connector ends a login when its context ends. The driver alone waits without a limit for

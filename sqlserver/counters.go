@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // A counter is the generator of a table's identity column. TRUNCATE, a reseed or replication can leave it behind the

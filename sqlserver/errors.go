@@ -12,8 +12,8 @@ import (
 	mssql "github.com/microsoft/go-mssqldb"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/login"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/login"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // Classify returns the [dialect.Class] of err. The numbers are from Microsoft's "Database

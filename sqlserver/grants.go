@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // Grants implements [dialect.Granter].

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/diagnose"
+	"github.com/outbox-suite/outbox/internal/engines/diagnose"
 )
 
 func TestTextSizeIsNamed(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // Poll returns lanes to claim. It waits for no lock. It reads the stamp in the schema that Inspect found,

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // This file has a relay's reads for a database with READ_COMMITTED_SNAPSHOT OFF, where a plain read would wait

@@ -4,8 +4,8 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // readsSQL follows Microsoft's documentation and has never run on SQL Server. A session sees

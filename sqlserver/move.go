@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlmove"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlmove"
 )
 
 // Move implements [dialect.Mover]. Its triggers read the move's table through ownership chaining. A table hint keeps a

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 // Neighbors implements [optional.Builtin].

@@ -10,8 +10,7 @@ import (
 
 	"github.com/microsoft/go-mssqldb/msdsn"
 
-	"github.com/outbox-suite/outbox/internal/redact"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 // sessionSQL runs before each use of a connection from Open. Lock waits time out before a
@@ -90,7 +89,7 @@ var errDSN = errors.New("dsn cannot be parsed: write it as sqlserver://user:pass
 // case of option names and refuses duplicates.
 func parse(dsn string) (msdsn.Config, error) {
 	dsn = secret.Trim(dsn)
-	if redact.Torn(dsn) {
+	if secret.Torn(dsn) {
 		return msdsn.Config{}, errDSN
 	}
 	config, err := msdsn.Parse(dsn)

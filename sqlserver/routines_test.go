@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"

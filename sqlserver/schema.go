@@ -11,8 +11,8 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/diagnose"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/diagnose"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 //go:embed schema/*.sql

@@ -8,8 +8,8 @@ import (
 
 	mssql "github.com/microsoft/go-mssqldb"
 
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/engines/pool"
 )
 
 // Before go-mssqldb reads a reply, it waits until it has read the previous one, and ignores its context. If that

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // replyGrace is how long a transaction waits for the server after its context has ended, or its handler has returned.

@@ -3,7 +3,7 @@ package ui_test
 import (
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/ui"
 )

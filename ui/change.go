@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // change is a pause, a resume, a pace or a longest age that awaits its confirmation.

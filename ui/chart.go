@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
 )
 
 // The dimensions of a chart, in SVG units.

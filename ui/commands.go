@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // placeOf returns how a command line reaches box. Without flags, it relies on OUTBOX_DSN.

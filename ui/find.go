@@ -10,8 +10,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // Limits of a search.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/relay"

@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
 )
 
 // queryOf is like [parseQuery] for a page that changes nothing. It ignores unknown fields, which links and proxies may add.

@@ -13,8 +13,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/selection"
-	"github.com/outbox-suite/outbox/internal/timestamp"
+	"github.com/outbox-suite/outbox/internal/helpers/timestamp"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // filterFields returns the fields that select messages in any state, and more.

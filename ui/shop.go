@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // A Member is one outbox of a [Shop].

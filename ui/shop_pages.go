@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // shopRows is the number of outboxes on one page.

@@ -15,10 +15,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/selection"
-	"github.com/outbox-suite/outbox/internal/statusreport"
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // functions holds the template functions.

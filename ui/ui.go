@@ -22,8 +22,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // Config configures a [Page]. The zero value is a read-only page at "/".

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 const (

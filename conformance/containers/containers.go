@@ -19,9 +19,9 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 	"github.com/testcontainers/testcontainers-go/wait"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/harness/docker"
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // These labels identify the process that started a container, so that a later process on the same

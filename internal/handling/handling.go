@@ -1,12 +1,15 @@
-// Package handling holds what a relay and a consumer tell each other about handlers.
+// Package handling holds what an outbox, a relay and a consumer tell each other about handlers. Its
+// folders hold the rest of what consumers use.
+//
+// The released field relay.Class.Rules names this package, so its path must stay.
 package handling
 
 import (
 	"context"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/trail"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/handling/trail"
 )
 
 // DefaultTimeout bounds a call unless the relay or the handler has its own setting.

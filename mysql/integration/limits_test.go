@@ -3,7 +3,7 @@ package integration_test
 import (
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 )

@@ -1,4 +1,4 @@
--- The routines for programs in any language. Package internal/sqlstore/sqlroutine describes the format of this file.
+-- The routines for programs in any language. Package internal/engines/sqlstore/sqlroutine describes the format of this file.
 --
 -- They are procedures, because a server with a binary log lets only an administrator create functions. Their
 -- bodies name no database, so a dump that is restored under another name uses the copy's tables.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )

@@ -1,4 +1,4 @@
--- The routines for programs in any language. Package internal/sqlstore/sqlroutine describes the format of this file.
+-- The routines for programs in any language. Package internal/engines/sqlstore/sqlroutine describes the format of this file.
 -- The project has run them on a stand-in only, never on Oracle.
 --
 -- They are functions that write, so call them from PL/SQL and not from a query (ORA-14551).

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"

@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/need"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"

@@ -1,4 +1,4 @@
--- The routines for programs in any language. Package internal/sqlstore/sqlroutine describes the format of this file.
+-- The routines for programs in any language. Package internal/engines/sqlstore/sqlroutine describes the format of this file.
 
 -- routine: enqueue_bytes
 CREATE FUNCTION {name:enqueue_bytes}(topic text, key text, type text, payload bytea,

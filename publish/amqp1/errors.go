@@ -7,8 +7,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/outbox-suite/outbox/internal/passthrough"
-	"github.com/outbox-suite/outbox/internal/quota"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
@@ -146,7 +145,7 @@ func (c *call) explain(l *link, i int, err error) error {
 	case cond == amqp.ErrCondResourceLimitExceeded, rejected && cond == "", errors.Is(err, errModified), errors.Is(err, errNoCredit):
 		return relay.Backpressure(advise("the queue or the broker may be full: consume its messages, or raise its limit"))
 	case cond == condBusy:
-		return quota.Exceeded(relay.Unavailable(failed))
+		return passthrough.OverQuota(relay.Unavailable(failed))
 	case cond == condTimeout, cond == condCancelled, cond == amqp.ErrCondInternalError,
 		cond == amqp.ErrCondConnectionForced, cond == amqp.ErrCondDetachForced, cond == amqp.ErrCondTransferLimitExceeded:
 		return relay.Unavailable(failed)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/outbox-suite/outbox/internal/quota"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/relay"
@@ -127,7 +127,7 @@ func TestFailingBrokerGetsFewConnections(t *testing.T) {
 		p, began := f.start(t), time.Now()
 		for range 50 {
 			err := p.Publish(t.Context(), []relay.Message{sample()})[0]
-			if !relay.IsUnavailable(err) || quota.IsExceeded(err) != (condition == condBusy) {
+			if !relay.IsUnavailable(err) || passthrough.IsOverQuota(err) != (condition == condBusy) {
 				t.Fatalf("%s: got %v, want an outage that names the quota only if the broker is busy", condition, err)
 			}
 		}

@@ -61,7 +61,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/outbox-suite/outbox/internal/media"
+	"github.com/outbox-suite/outbox/internal/helpers/media"
 	"github.com/outbox-suite/outbox/relay"
 )
 

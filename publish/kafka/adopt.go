@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/position"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/handling/position"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // adopt gives every partition with a leader a position, flags those that need a decision, and returns a survey with the result.

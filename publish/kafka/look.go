@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 )
 
 // blindLooks is how many looks in a row may fail to get the group's offsets, as while its coordinator changes.

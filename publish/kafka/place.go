@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // place decides where the cursors that are not placed go on, and moves the positions and the client there.

@@ -3,7 +3,7 @@ package kafka
 import (
 	"context"
 
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 	"github.com/outbox-suite/outbox/receive"
 )
 

@@ -1,7 +1,7 @@
 package kafka
 
 import (
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 	"github.com/outbox-suite/outbox/publish/internal/track"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/outbox-suite/outbox/internal/quota"
-	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -56,7 +56,7 @@ const ageRemedy = "set or lower the stream's maximum age (nats stream edit " + a
 
 // explain classifies an error and adds its remedy.
 func (p *Publisher) explain(err error, topic string, msg *nats.Msg) error {
-	failed := fmt.Errorf("nats publisher: topic %q: %w", topic, redact.URL(err))
+	failed := fmt.Errorf("nats publisher: topic %q: %w", topic, secret.RedactURL(err))
 	var api *jetstream.APIError
 	switch {
 	case errors.Is(err, errDisconnected):
@@ -83,7 +83,7 @@ func (p *Publisher) disconnected() error {
 		last = p.first // the client does not keep the first error
 	}
 	if last != nil {
-		return relay.Unavailable(fmt.Errorf("nats publisher: %w to %s: %w", errDisconnected, p.hosts(), redact.URL(last)))
+		return relay.Unavailable(fmt.Errorf("nats publisher: %w to %s: %w", errDisconnected, p.hosts(), secret.RedactURL(last)))
 	}
 	return relay.Unavailable(fmt.Errorf("nats publisher: %w to %s: is the server up and reachable?", errDisconnected, p.hosts()))
 }
@@ -112,7 +112,7 @@ func explainCode(api *jetstream.APIError, failed error, topic, stream string) er
 	case codeStreamSealed:
 		return relay.Permanent(fmt.Errorf("%w: give the topic another stream", failed))
 	case codeTooManyRequests:
-		return quota.Exceeded(relay.Backpressure(fmt.Errorf("%w: the stream cannot store messages this fast", failed)))
+		return passthrough.OverQuota(relay.Backpressure(fmt.Errorf("%w: the stream cannot store messages this fast", failed)))
 	case codeAccountLimit, codeStoreFailed:
 		if strings.HasSuffix(api.Description, " large") { // too large for the file store, so a retry cannot help
 			return relay.Permanent(fmt.Errorf("%w: store the payload elsewhere", failed))

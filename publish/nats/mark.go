@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 )
 
 // A mark is a consumer's position in a stream. Its times are the server's, in Unix nanoseconds, or 0 if they are unknown.

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -36,7 +36,7 @@ func (p *Publisher) whyNoStream(ctx context.Context, topic, subject string) erro
 	case isDisabled(err):
 		return disabled(err)
 	}
-	failed := fmt.Errorf("nats publisher: topic %q: no stream answers for subject %q, and the server does not say why: %w", topic, subject, redact.URL(err))
+	failed := fmt.Errorf("nats publisher: topic %q: no stream answers for subject %q, and the server does not say why: %w", topic, subject, secret.RedactURL(err))
 	if p.mayNotAsk("STREAM.NAMES") {
 		return relay.Backpressure(fmt.Errorf("%w: the user needs the permission to publish to $JS.API.STREAM.NAMES", failed))
 	}

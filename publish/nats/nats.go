@@ -137,8 +137,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/outbox-suite/outbox/internal/redact"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
 )
@@ -228,7 +227,7 @@ func Connect(servers string, cfg Config, options ...nats.Option) (*Publisher, er
 	failures := make(chan error, 1)
 	conn, err := nats.Connect(servers, append(all, tellFailures(failures))...)
 	if err != nil {
-		return nil, fmt.Errorf("nats publisher: server address or options cannot be used: %w", redact.URL(err))
+		return nil, fmt.Errorf("nats publisher: server address or options cannot be used: %w", secret.RedactURL(err))
 	}
 	p, err := newPublisher(conn, cfg)
 	if err != nil {
@@ -287,7 +286,7 @@ func checkServers(servers string) (string, error) {
 		if !strings.Contains(s, "://") {
 			s = "nats://" + s
 		}
-		if _, err := url.Parse(s); err != nil || redact.TornAfterHost(s) {
+		if _, err := url.Parse(s); err != nil || secret.TornAfterHost(s) {
 			return "", errors.New("a server's address cannot be used: write it as nats://user:password@host:port, each part percent-encoded")
 		}
 	}

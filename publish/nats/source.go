@@ -12,8 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/outbox-suite/outbox/internal/passthrough"
-	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -157,7 +157,7 @@ func (s *Source) receive(ctx, link context.Context, broken context.CancelCauseFu
 	}
 	conn, err := s.connect(ctx, broken)
 	if err != nil {
-		return fmt.Errorf("connect: %w", redact.URL(err))
+		return fmt.Errorf("connect: %w", secret.RedactURL(err))
 	}
 	defer conn.Close()
 	d, err := s.findDurable(link, conn, cfg)
@@ -186,7 +186,7 @@ func (s *Source) connect(ctx context.Context, broken context.CancelCauseFunc) (*
 			}
 		}
 		o.ClosedCB = func(c *nats.Conn) {
-			broken(fmt.Errorf("lost the connection: %w", redact.URL(cmp.Or(c.LastError(), nats.ErrConnectionClosed))))
+			broken(fmt.Errorf("lost the connection: %w", secret.RedactURL(cmp.Or(c.LastError(), nats.ErrConnectionClosed))))
 			if closed != nil {
 				closed(c)
 			}

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/publish/internal/seldom"
 )
 
@@ -117,12 +117,12 @@ func (a *api) exchange(ctx context.Context, path string, body []byte) ([]byte, e
 	}
 	request, err := http.NewRequestWithContext(ctx, method, a.base+path, bytes.NewReader(body))
 	if err != nil {
-		return nil, redact.URL(err)
+		return nil, secret.RedactURL(err)
 	}
 	request.Header.Set("Content-Type", "application/json")
 	response, err := a.client.Do(request)
 	if err != nil {
-		return nil, redact.URL(err)
+		return nil, secret.RedactURL(err)
 	}
 	defer response.Body.Close() //nolint:errcheck // it is only read
 	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/outbox-suite/outbox/internal/quota"
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -95,7 +95,7 @@ func (p *Publisher) explain(ctx context.Context, name string, err error) error {
 	case denied:
 		return relay.Backpressure(fmt.Errorf("%w: grant roles/pubsub.publisher on the topic", err))
 	case exhausted:
-		return quota.Exceeded(relay.Backpressure(err))
+		return passthrough.OverQuota(relay.Backpressure(err))
 	case precondition:
 		return relay.Backpressure(err)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/quota"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/relay"
@@ -336,7 +336,7 @@ func TestWrongProjectKillsNothing(t *testing.T) {
 func TestQuotaIsMarked(t *testing.T) {
 	p, f := newPublisher(t, Config{})
 	f.obey(on("publish", refuse(429, "RESOURCE_EXHAUSTED")))
-	if err := publish(t, p, msg("orders", "a", "1"))[0]; !quota.IsExceeded(err) {
+	if err := publish(t, p, msg("orders", "a", "1"))[0]; !passthrough.IsOverQuota(err) {
 		t.Errorf("got %v without the mark", err)
 	}
 }

@@ -14,8 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/outbox-suite/outbox/internal/redact"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 // serverList holds the URLs of a cluster's servers.
@@ -30,7 +29,7 @@ func parseServers(servers string) (*serverList, error) {
 	for s := range strings.SplitSeq(servers, ",") {
 		s = secret.Trim(s)
 		// ParseURI's error may hold a password, so it is not passed on.
-		if _, err := amqp.ParseURI(s); s == "" || err != nil || redact.TornAfterHost(s) {
+		if _, err := amqp.ParseURI(s); s == "" || err != nil || secret.TornAfterHost(s) {
 			return nil, errors.New("a server's address cannot be used: write it as amqp://user:password@host:port/vhost, each part percent-encoded, with commas between several")
 		}
 		list.urls = append(list.urls, s)
@@ -92,7 +91,7 @@ func dialOne(server string, o amqp.Config, name string, v *valve) (*connection, 
 func openStream(server string, o amqp.Config) (raw, stream net.Conn, err error) {
 	uri, err := amqp.ParseURI(server)
 	if err != nil {
-		return nil, nil, redact.URL(err)
+		return nil, nil, secret.RedactURL(err)
 	}
 	secure, config := uri.Scheme == "amqps", o.TLSClientConfig.Clone()
 	if secure && config == nil {

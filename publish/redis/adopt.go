@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/position"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/handling/position"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/receive"
 )
 

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 )
 
 // This file tells another program's work from a failover or a restore. All three leave the group ahead of the position.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 )
 
 // labelGroup names a group that nobody reads. A stream has no id, so this group's random last id serves as one.

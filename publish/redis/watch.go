@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/passthrough"
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 	"github.com/outbox-suite/outbox/receive"
 )
 

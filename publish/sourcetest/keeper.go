@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 )
 
 // maxNote is the most bytes in the note of a position.

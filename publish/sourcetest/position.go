@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 )
 
 // These scenarios are for sources that keep positions.

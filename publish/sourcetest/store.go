@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/receive"
 )

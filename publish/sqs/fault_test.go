@@ -16,7 +16,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/outbox-suite/outbox/internal/quota"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/suite"
@@ -62,7 +62,7 @@ func TestWrongRegionKillsNothing(t *testing.T) {
 func TestQuotaIsMarked(t *testing.T) {
 	for code, want := range map[string]bool{"ThrottlingException": true, "RequestThrottled": true, "KmsThrottled": true, "KmsDisabled": false} {
 		err := open(t, refusing(code).config(), sqs.Config{}).Publish(t.Context(), to("orders"))[0]
-		if quota.IsExceeded(err) != want {
+		if passthrough.IsOverQuota(err) != want {
 			t.Errorf("%s: got %v, want the mark: %v", code, err, want)
 		}
 	}

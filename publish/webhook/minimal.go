@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/media"
+	"github.com/outbox-suite/outbox/internal/helpers/media"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/relay"
 )

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/passthrough"
-	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -111,7 +111,7 @@ func (p *Publisher) post(ctx context.Context, to target, m *relay.Message) error
 	}
 	request, err := http.NewRequestWithContext(httptrace.WithClientTrace(answering, trace), http.MethodPost, to.url.String(), bytes.NewReader(body))
 	if err != nil {
-		return relay.Permanent(redact.URL(err))
+		return relay.Permanent(secret.RedactURL(err))
 	}
 	request.Header = header
 	answer, err := p.client.Do(request)
@@ -119,7 +119,7 @@ func (p *Publisher) post(ctx context.Context, to target, m *relay.Message) error
 		return passthrough.ErrRecalled
 	}
 	if err != nil {
-		err = redact.URL(err)
+		err = secret.RedactURL(err)
 		unsent := errors.As(err, new(unsentError))
 		if ctx.Err() == nil && (unsent || !connected.Load()) {
 			// Nothing was sent, so the message is not at fault.

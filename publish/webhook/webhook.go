@@ -106,8 +106,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/redact"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -281,7 +280,7 @@ func parse(endpoint string) (*url.URL, error) {
 func torn(u *url.URL) bool {
 	host := u.Hostname()
 	likeUser := host != u.Host && host != "localhost" && !strings.ContainsAny(host, ".:")
-	return (u.User != nil || likeUser) && redact.Torn(u.String())
+	return (u.User != nil || likeUser) && secret.Torn(u.String())
 }
 
 func newPublisher(cfg Config) (*Publisher, error) {

@@ -14,7 +14,7 @@ import (
 	mssql "github.com/microsoft/go-mssqldb"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlkey"
 	"github.com/outbox-suite/outbox/internal/testing/standin/tds"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/relay"

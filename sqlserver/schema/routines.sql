@@ -1,4 +1,4 @@
--- The routines for programs in any language. Package internal/sqlstore/sqlroutine describes the format of this file.
+-- The routines for programs in any language. Package internal/engines/sqlstore/sqlroutine describes the format of this file.
 -- The project has run them on a stand-in only, never on SQL Server.
 --
 -- They return no result set and no row count, so a trigger can call them. Text parameters are nvarchar(max),

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 

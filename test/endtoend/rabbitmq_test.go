@@ -8,7 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/internal/testing/rabbittest"
 	"github.com/outbox-suite/outbox/publish/rabbitmq"
 	"github.com/outbox-suite/outbox/receive"

@@ -19,7 +19,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/outbox-suite/outbox/internal/passthrough"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/amqp1"

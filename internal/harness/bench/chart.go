@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
 )
 
 // Chart plots a figure against a parameter.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // allocated returns how many objects and bytes the process has allocated so far.

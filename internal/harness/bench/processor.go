@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // usage is the CPU time and disk flushes that the machine and this process have used so far.

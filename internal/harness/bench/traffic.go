@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // paced returns a probe of the median and the p99 of the latency, and of the rate that the writers reached.

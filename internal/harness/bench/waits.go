@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"runtime/debug"
 
-	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/engines/pool"
 )
 
 // Statement is one step on a connection.

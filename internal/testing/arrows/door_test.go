@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/oracle"
 	"github.com/outbox-suite/outbox/postgres"
@@ -17,7 +17,7 @@ import (
 // Only package engine looks up a store's optional interfaces. The suites do too, since they test and wrap stores.
 func TestOneDoorToTheEngine(t *testing.T) {
 	t.Parallel()
-	for name, code := range productFiles(t, "internal/engine", "internal/testing", "conformance", "test") {
+	for name, code := range productFiles(t, "internal/engines/engine", "internal/testing", "conformance", "test") {
 		if strings.Contains(code, "dialect.As[") {
 			t.Errorf("%s calls dialect.As: use engine.Of", name)
 		}

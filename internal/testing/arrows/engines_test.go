@@ -20,7 +20,7 @@ const root = "../../.."
 func TestEnginesHaveTheSameFiles(t *testing.T) {
 	t.Parallel()
 	var methods []string
-	for _, folder := range []string{"dialect", "internal/optional"} {
+	for _, folder := range []string{"dialect", "internal/engines/optional"} {
 		for _, i := range interfaces(t, folder) {
 			for _, method := range i.methods.List {
 				if len(method.Names) > 0 {
@@ -63,7 +63,7 @@ func TestGuideListsOptionalInterfaces(t *testing.T) {
 	guide := engineGuide(t)
 	// Every engine implements these, or an optional interface returns them.
 	others := []string{"Dialect", "Store", "Schema", "Producer", "Lanes", "Turn", "Operator", "Inbox", "DB", "Tx", "Move", "Watch"}
-	for _, i := range slices.Concat(interfaces(t, "dialect"), interfaces(t, "internal/optional")) {
+	for _, i := range slices.Concat(interfaces(t, "dialect"), interfaces(t, "internal/engines/optional")) {
 		if !slices.Contains(others, i.name) && !regexp.MustCompile(`\n\|[^|]* .`+i.name+`.,`).MatchString(guide) {
 			t.Errorf("the engine guide has no row for the optional interface %s", i.name)
 		}

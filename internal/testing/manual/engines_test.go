@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
 	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
-	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/oracle"
 	"github.com/outbox-suite/outbox/postgres"

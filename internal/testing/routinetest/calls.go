@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 

@@ -12,11 +12,11 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backlog"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
+	"github.com/outbox-suite/outbox/internal/handling/lookout"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -40,7 +40,7 @@ func testBacklogCount(f *Fixture) {
 	outside := engine.New(f.Engine.Dialect, struct{ dialect.Store }{f.Store}) // it counts no held messages
 	counts := func() (all []int64) {
 		for _, e := range []*engine.Engine{f.Resolved(), outside} {
-			n, err := backlog.Parked(f.Context(), e, f.DB, dialect.Stats{Retry: 1}, 100)
+			n, err := lookout.ParkedBacklog(f.Context(), e, f.DB, dialect.Stats{Retry: 1}, 100)
 			f.OK(err)
 			all = append(all, n)
 		}
@@ -68,7 +68,7 @@ func testFailedRetry(f *Fixture) {
 		last.Ref = f.ParkedRefs("x")[0]
 		f.settleOnly(lease, dialect.Settlement{FailedParked: []dialect.Failure{last}})
 		for _, e := range []*engine.Engine{f.Resolved(), outside} {
-			failed, err := backlog.HasFailedRetry(f.Context(), e, f.DB, f.Tables.Lanes)
+			failed, err := lookout.HasFailedRetry(f.Context(), e, f.DB, f.Tables.Lanes)
 			f.OK(err)
 			f.Is("a failure with the reason "+last.Reason, failed, want)
 		}

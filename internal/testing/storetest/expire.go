@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 )
 
 // replayable counts the done messages with an outcome.

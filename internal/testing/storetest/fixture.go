@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/engine"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
 )
 
 // Lanes is the number of lanes of a fixture. Most tests work in lane 1.

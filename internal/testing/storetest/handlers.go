@@ -13,8 +13,8 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
 	"github.com/outbox-suite/outbox/relay"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+	"github.com/outbox-suite/outbox/internal/engines/sqltx"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
-	"github.com/outbox-suite/outbox/internal/optional"
-	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // CheckBatchCost receives messages, handles them in batches, and receives them again. None may cost a statement of its own.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/selection"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // checkKeyOrder runs the statements that tell what an edit, a discard, a replay and an undo do to keys. The owner acts as the relay.

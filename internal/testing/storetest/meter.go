@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
 )
 
 // metered returns a session whose reads the server counts, or skips the test.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
 )
 
 // CheckNeighbors checks that a store without tables finds the fixture's, but only in the same schema.

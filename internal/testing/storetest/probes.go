@@ -9,7 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
-	"github.com/outbox-suite/outbox/internal/readiness"
+	"github.com/outbox-suite/outbox/internal/operators/readiness"
 )
 
 // Hooked returns a pool that calls before with the text of each query.

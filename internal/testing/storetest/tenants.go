@@ -15,7 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
-	"github.com/outbox-suite/outbox/internal/schemaglob"
+	"github.com/outbox-suite/outbox/internal/operators/schemaglob"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/peek"

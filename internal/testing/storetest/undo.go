@@ -8,9 +8,9 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/selection"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // discarded selects all discarded messages.

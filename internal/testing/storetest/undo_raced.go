@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 )
 
 // Two undos have both read the discarded rows. In whichever order they get the lane, only the first restores them.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
 // testWrongHashReport reports wrong hashes, first as a relay of schema 6 does. Each report replaces the one before.

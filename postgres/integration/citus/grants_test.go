@@ -6,7 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/citus"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"

@@ -11,8 +11,8 @@ import (
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
-	"github.com/outbox-suite/outbox/internal/redact"
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
 )
 
 // A Class is a kind of failure.
@@ -83,7 +83,7 @@ func Classify(err error) *Failure {
 		err = operation.Err
 	}
 	if strings.HasPrefix(err.Error(), "get identity: ") { // this has no type, and any code in it is another service's
-		return &Failure{Class: NoLogin, text: redact.ProcessOutput(err).Error(), cause: err}
+		return &Failure{Class: NoLogin, text: secret.RedactProcessOutput(err).Error(), cause: err}
 	}
 	status := 0
 	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/outbox-suite/outbox/internal/quota"
+	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
 	"github.com/outbox-suite/outbox/publish/internal/seldom"
 	"github.com/outbox-suite/outbox/publish/internal/waves"
@@ -186,7 +186,7 @@ func (p *Publisher) judge(ctx context.Context, topic, destination string, f *Fai
 	case NoLogin, BadLogin:
 		return relay.Unavailable(err)
 	case Throttled:
-		return quota.Exceeded(relay.Backpressure(err))
+		return passthrough.OverQuota(relay.Backpressure(err))
 	case Denied, Encryption, Mismatch:
 		return relay.Backpressure(err)
 	case Missing, Unheard:

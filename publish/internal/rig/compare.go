@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
 )
 
 // Differences lists what changed in transit. It treats nil and empty payloads as equal.

@@ -4,7 +4,7 @@ package track
 import (
 	"context"
 
-	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 	"github.com/outbox-suite/outbox/receive"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/outbox-suite/outbox/internal/position"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/handling/position"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // Undecided returns a source's warning about those of its positions that wait for an operator, or nil.

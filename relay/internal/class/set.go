@@ -4,8 +4,8 @@ import (
 	"maps"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 // memory is how long an unused class is remembered.

@@ -2,7 +2,7 @@ package gate
 
 import (
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
 // AddBacklog records the backlog whose shelf a rule reserves, if any. It lasts until the next Update.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
 func rows(n int, topic, headers string) []dialect.Row {

@@ -11,8 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
 
-	"github.com/outbox-suite/outbox/internal/redact"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 // Load returns the AWS SDK's default configuration. It uses region if the configuration names no region.
@@ -41,7 +40,7 @@ func Load(region string) (aws.Config, error) {
 func Retrieve(ctx context.Context, provider aws.CredentialsProvider) (aws.Credentials, error) {
 	c, err := provider.Retrieve(ctx)
 	if err != nil {
-		return c, fmt.Errorf("get AWS credentials: %w: give the program a role, or set AWS_PROFILE or AWS_ACCESS_KEY_ID", redact.ProcessOutput(err))
+		return c, fmt.Errorf("get AWS credentials: %w: give the program a role, or set AWS_PROFILE or AWS_ACCESS_KEY_ID", secret.RedactProcessOutput(err))
 	}
 	return c, nil
 }

@@ -10,8 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
-	"github.com/outbox-suite/outbox/internal/redact"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/shop"
@@ -55,7 +54,7 @@ const noDestination = "(none)"
 // there is none, or if the host could be a part of the credentials.
 func firstHost(url string) string {
 	_, rest, ok := strings.Cut(url, "://")
-	if !ok || System(url) == "file" || redact.TornAfterHost("://"+rest) {
+	if !ok || System(url) == "file" || secret.TornAfterHost("://"+rest) {
 		return ""
 	}
 	if end := strings.IndexAny(rest, "/?#"); end >= 0 {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/brokerkind"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/publish/amqp1"
 	"github.com/outbox-suite/outbox/publish/discard"
 	"github.com/outbox-suite/outbox/publish/file"
@@ -39,11 +39,11 @@ func TestEveryPublisherHasAKind(t *testing.T) {
 		"stdout":   {new(file.Stream)},
 		"webhook":  {new(webhook.Publisher), webhook.Hosts{}, new(webhook.Hosts)},
 
-		brokerkind.Other: {nil, relay.PublisherFunc(nil), struct{ *kafka.Publisher }{}},
+		control.OtherBroker: {nil, relay.PublisherFunc(nil), struct{ *kafka.Publisher }{}},
 	}
 	for want, publishers := range byKind {
 		for _, p := range publishers {
-			if got := brokerkind.Of(p); got != want {
+			if got := control.BrokerOf(p); got != want {
 				t.Errorf("%T has the kind %q, want %q", p, got, want)
 			}
 		}
@@ -55,7 +55,7 @@ func TestEveryPublisherHasAKind(t *testing.T) {
 	noBrokers := []string{"cloudevents", "internal", "publishtest", "router", "sourcetest"}
 	for _, folder := range folders {
 		if name := folder.Name(); folder.IsDir() && byKind[name] == nil && !slices.Contains(noBrokers, name) {
-			t.Errorf("publish/%s has no kind: add its publisher to package brokerkind and to this test", name)
+			t.Errorf("publish/%s has no kind: add its publisher to control.BrokerOf and to this test", name)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/shop"
 )

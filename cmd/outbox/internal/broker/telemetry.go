@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/telemetry"
 )
 

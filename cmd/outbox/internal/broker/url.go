@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/configerr"
-	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/internal/helpers/configerr"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 // A brokerURL is the URL of a publisher or a source. It may list several servers, which package net/url cannot
@@ -71,7 +71,7 @@ func (b *brokerURL) parse(known ...string) {
 // parsePath is like parse, but returns the URL's path.
 func (b *brokerURL) parsePath(known ...string) (path string) {
 	rest := strings.TrimPrefix(b.rest, "//")
-	torn := redact.TornAfterHost("://" + rest)
+	torn := secret.TornAfterHost("://" + rest)
 	rest, query, _ := strings.Cut(rest, "?")
 	b.servers, path, _ = strings.Cut(rest, "/")
 	if at := strings.LastIndex(b.servers, "@"); at >= 0 {

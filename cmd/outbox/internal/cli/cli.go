@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/outbox-suite/outbox/internal/configerr"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/configerr"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 // A Program is a set of commands. It adds help, completion, man and version.

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
 )
 
 // WriteJSON writes v as an indented JSON document.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/oracle"
 	"github.com/outbox-suite/outbox/postgres"

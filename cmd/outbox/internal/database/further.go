@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 // AddServer adds an engine whose DSNs are URLs. Call it before any command runs.
@@ -55,7 +55,7 @@ var errNoURL = errors.New("dsn cannot be parsed: write it as a URL, with special
 func discreet(open func(dsn string) (*sql.DB, error)) func(dsn string) (*sql.DB, error) {
 	return func(dsn string) (*sql.DB, error) {
 		u, err := url.Parse(dsn)
-		if err != nil || u.Opaque != "" || redact.TornAfterHost(dsn) {
+		if err != nil || u.Opaque != "" || secret.TornAfterHost(dsn) {
 			return nil, errNoURL
 		}
 		db, err := open(dsn)

@@ -7,7 +7,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
-	shellword "github.com/outbox-suite/outbox/internal/shell"
+	shellword "github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // Opened is an outbox with the result of inspecting its database.

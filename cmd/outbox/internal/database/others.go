@@ -11,8 +11,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/engine"
-	shellword "github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	shellword "github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 const (

@@ -22,7 +22,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/awsconfig"
-	"github.com/outbox-suite/outbox/internal/login"
+	"github.com/outbox-suite/outbox/internal/engines/login"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/postgres"
 )

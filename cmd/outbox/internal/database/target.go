@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
-	shellword "github.com/outbox-suite/outbox/internal/shell"
+	shellword "github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // Target holds the flags that identify an outbox.

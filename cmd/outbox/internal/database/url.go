@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/outbox-suite/outbox/internal/login"
+	"github.com/outbox-suite/outbox/internal/engines/login"
 )
 
 // DatabasePath returns the path that names a DSN's database on its host, or "".

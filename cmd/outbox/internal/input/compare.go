@@ -9,7 +9,7 @@ import (
 	"math/big"
 	"reflect"
 
-	"github.com/outbox-suite/outbox/internal/media"
+	"github.com/outbox-suite/outbox/internal/helpers/media"
 )
 
 // This file tells an operator's changes from those that a tool makes when it rewrites JSON.

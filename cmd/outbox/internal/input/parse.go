@@ -17,8 +17,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	textpkg "github.com/outbox-suite/outbox/internal/text"
-	"github.com/outbox-suite/outbox/internal/timestamp"
+	textpkg "github.com/outbox-suite/outbox/internal/helpers/text"
+	"github.com/outbox-suite/outbox/internal/helpers/timestamp"
 )
 
 // Parse turns a JSON object into a message. given reports whether it has an id.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/outbox-suite/outbox/internal/media"
+	"github.com/outbox-suite/outbox/internal/helpers/media"
 )
 
 // Payload returns the payload in a file that is to replace old. Editors and shells add byte order marks or write

@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // content is a message's content in the JSON output of find, parked and show.

@@ -20,7 +20,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/media"
+	"github.com/outbox-suite/outbox/internal/helpers/media"
 )
 
 // editHelp is the part of requeue's help that explains --payload-file.

@@ -19,7 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // Enqueue is the command outbox enqueue.

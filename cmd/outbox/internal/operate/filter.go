@@ -9,8 +9,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/selection"
-	"github.com/outbox-suite/outbox/internal/timestamp"
+	"github.com/outbox-suite/outbox/internal/helpers/timestamp"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // filterGroup orders the filters of the commands that select waiting messages.

@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // A foundMessage is one state of a message, as find and show print it.

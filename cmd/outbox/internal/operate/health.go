@@ -14,10 +14,10 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/readiness"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/operators/readiness"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // Health is the command outbox health.

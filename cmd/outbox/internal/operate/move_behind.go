@@ -10,10 +10,10 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
-	"github.com/outbox-suite/outbox/internal/batchsize"
-	"github.com/outbox-suite/outbox/internal/engine"
-	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // leftTimeout bounds the look at the outboxes that stay behind.

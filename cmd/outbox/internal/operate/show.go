@@ -13,8 +13,8 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/frozen"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // Show is the command outbox show.

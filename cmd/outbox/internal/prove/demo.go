@@ -16,7 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/internal/harness/demo"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 // Demo is the command outbox demo.

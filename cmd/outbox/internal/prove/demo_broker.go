@@ -14,7 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/nats"
 )
@@ -63,7 +63,7 @@ func (d *demoNATS) Make(ctx context.Context, name string) (string, error) {
 	// The demo retries its reads, so it survives an outage.
 	d.conn, err = natsgo.Connect(d.client.Servers, slices.Concat([]natsgo.Option{natsgo.Name("outbox demo"), natsgo.MaxReconnects(-1)}, d.client.Options)...)
 	if err != nil {
-		return "", fmt.Errorf("connect to the NATS server: %w", redact.URL(err))
+		return "", fmt.Errorf("connect to the NATS server: %w", secret.RedactURL(err))
 	}
 	if domain := d.client.Domain; domain != "" {
 		d.js, err = jetstream.NewWithDomain(d.conn, domain)

@@ -11,9 +11,9 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
-	"github.com/outbox-suite/outbox/internal/schemaglob"
-	shellword "github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/operators/schemaglob"
+	shellword "github.com/outbox-suite/outbox/internal/operators/shell"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 	"github.com/outbox-suite/outbox/shop"
 )
 

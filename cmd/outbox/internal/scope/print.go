@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // print writes r, which summarizes the outcomes in all.

@@ -2,8 +2,8 @@ package serve
 
 import (
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/readiness"
-	"github.com/outbox-suite/outbox/internal/statusreport"
+	"github.com/outbox-suite/outbox/internal/operators/readiness"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // counts tracks a backlog by the counts that a shop already has, because a shop's probes must not query the database.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/readiness"
+	"github.com/outbox-suite/outbox/internal/operators/readiness"
 )
 
 func TestShopCountsShowStandstill(t *testing.T) {

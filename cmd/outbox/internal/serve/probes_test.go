@@ -19,7 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/readiness"
+	"github.com/outbox-suite/outbox/internal/operators/readiness"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/outboxtest"

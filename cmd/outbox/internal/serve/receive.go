@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
-	"github.com/outbox-suite/outbox/internal/readiness"
+	"github.com/outbox-suite/outbox/internal/operators/readiness"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/telemetry"
 	"github.com/outbox-suite/outbox/ui"

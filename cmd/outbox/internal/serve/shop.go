@@ -14,9 +14,9 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/secret"
-	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/shop"
 )
 

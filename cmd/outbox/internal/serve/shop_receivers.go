@@ -12,7 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/telemetry"
 )

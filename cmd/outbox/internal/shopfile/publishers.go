@@ -8,7 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/readiness"
+	"github.com/outbox-suite/outbox/internal/operators/readiness"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/relay"
 )

@@ -16,8 +16,8 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
-	"github.com/outbox-suite/outbox/internal/login"
-	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/engines/login"
+	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
 // place is a line of a shop file. The zero place is the command line.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
-	"github.com/outbox-suite/outbox/internal/schemaglob"
+	"github.com/outbox-suite/outbox/internal/operators/schemaglob"
 )
 
 // none is the value of publish or from that turns the relay or the receiver off.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 )
 
 func mysql(mariaDB bool) *Baseline {

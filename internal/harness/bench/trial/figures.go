@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
 )
 
 // A Side is one side of a comparison.

@@ -1,0 +1,41 @@
+// Package frozen reads and writes the forms in which the tables hold more than their columns say. They need no
+// column of their own, so they work on every version of the schema, and after a move. Other releases read and
+// write them too: never change or reword one.
+//
+// A stored state is not always the true one. Pass each row through [Decode] before you show it or act on it.
+//
+//	what                    is stored as                                               see
+//
+//	expired message         discarded, with the reason "its deadline passed"           row.go
+//	  with a last error     the reason "its deadline passed: ", then the error         row.go
+//	shelved message         retry, due in 2110 or later; the time names the shelf      row.go, dialect/control.go
+//	due time of a discard   the reason "[outbox due] ", then Unix microseconds         row.go
+//	recovered discard       "[outbox recovered] " before the reason                    row.go
+//	notice of a loss        scheduled in 50 years, with the type "outbox.lost"         row.go, received.go
+//	undecodable message     the type "outbox.undecodable"; a relay makes it dead       row.go, received.go
+//	erased message          no payload, and "erased" as headers and as reason          internal/engines/sqlstore/sqlkey/
+//	relay's note            a fixed reason of a parked message, for the next relay     notes.go
+//
+//	deadline                the header "expirytime", in RFC 3339                       headers.go
+//	original of a copy      the header "replayof"                                      headers.go
+//	number of edits         the header "outboxedited"                                  headers.go
+//	outboxes passed         the header "originvia", with a mark for each               via.go
+//	why lost or undecoded   the header "outbox-reason"                                 received.go
+//	undecoded delivery      the header "outbox-delivery", in JSON                      receive/undecodable.go
+//
+//	receipt                 an inbox record of the consumer "outbox.received"          received.go
+//	lane that a move holds  the owner "outbox moving to NAME", "outbox moved to NAME"  move.go
+//	                        or "outbox moving here"
+//
+//	pause, pace or TTL      a control entry of the kind "rule"                         internal/operators/control/rule.go
+//	tenant's shelf          a rule whose destination begins with NUL and "tenant "     internal/operators/control/backlog.go
+//	booking of a pace       a control entry of the kind "pace"                         internal/operators/control/pace.go
+//	relay's confirmation    a control entry of the kind "relay"                        internal/operators/control/follower.go
+//	mark of handlers        the control entry "handlers"                               internal/operators/control/handlers.go
+//	last wrong hash         the control entry "key_hash"                               internal/operators/control/wronghash.go
+//	consumer's position     a control entry of the kind "position"                     internal/handling/position/
+//	receiver's report       a control entry, on an engine without a table for it       internal/engines/engine/reports.go
+//
+// The forms that every engine must know have their constants in package dialect. An engine's filters and counts
+// tell expired and shelved messages apart in SQL; see internal/engines/sqlstore/filter.go and internal/engines/sqlstore/expired.go.
+package frozen

@@ -1,0 +1,108 @@
+// Package sqlrepair lists messages, and returns discarded ones to their place, in SQL databases.
+package sqlrepair
+
+import (
+	"cmp"
+	"math/bits"
+	"strings"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/optional"
+)
+
+// Tables works on the tables of one outbox. Each method runs one transaction.
+type Tables struct {
+	e       optional.SQL
+	db      dialect.DB
+	headers map[string]string // see Checking
+}
+
+// New returns the tables that e describes.
+func New(e optional.SQL, db dialect.DB) *Tables {
+	e.Limit = cmp.Or(e.PageLimit, e.Limit)
+	e.Blocking = cmp.Or(e.Blocking, "blocking = 1")
+	if e.Ordered == nil {
+		e.Ordered = e.Read
+	}
+	if e.FarTime == nil {
+		e.FarTime = e.Time
+	}
+	return &Tables{e: e, db: db}
+}
+
+// Denied reports whether err says that the user lacks a privilege.
+func (t *Tables) Denied(err error) bool { return err != nil && t.e.Denied(err) }
+
+// binds collects a statement's arguments. Its methods return SQL, and must be called in the order of the statement's text.
+type binds struct {
+	e    *optional.SQL
+	args []any
+}
+
+func (t *Tables) binds() *binds { return &binds{e: &t.e} }
+
+func (b *binds) value(v any) string {
+	b.args = append(b.args, v)
+	return b.e.Placeholder(len(b.args))
+}
+
+func (b *binds) time(micros int64) string { return b.e.Time(b.value(micros)) }
+
+func (b *binds) reason(text string) string {
+	if b.e.BinaryReason {
+		return b.value([]byte(text))
+	}
+	return b.value(text)
+}
+
+// in returns the condition that a column of a lane's rows has one of the numbers.
+func (b *binds) in(lane int, column string, numbers []int64) string {
+	text := "lane = " + b.value(int64(lane))
+	return text + " AND " + column + " IN " + b.list(numbers)
+}
+
+func (b *binds) list(numbers []int64) string {
+	return "(" + join(numbers, ", ", func(n int64) string { return b.value(n) }) + ")"
+}
+
+// done returns the condition that finds done rows by their primary key, unless they are erased.
+func (b *binds) done(rows []Row) string {
+	one := func(r Row) string { return "done_at = " + b.time(r.At) + " AND pos = " + b.value(r.Pos) }
+	return "(" + join(rows, " OR ", one) + ") AND " + b.e.NotErased
+}
+
+// join formats a list that is not empty. It repeats the last element up to a power of two, so that the server
+// prepares few different statements.
+func join[T any](list []T, separator string, format func(T) string) string {
+	last := len(list) - 1
+	parts := make([]string, 1<<bits.Len(uint(last)))
+	for i := range parts {
+		parts[i] = format(list[min(i, last)])
+	}
+	return strings.Join(parts, separator)
+}
+
+// alias returns a table's alias.
+func alias(table dialect.Table) string { return string(table[:1]) }
+
+// aliased replaces the alias t with a table's own.
+func aliased(text string, table dialect.Table) string {
+	return strings.ReplaceAll(text, "t.", alias(table)+".")
+}
+
+// from returns a FROM clause.
+func (t *Tables) from(table dialect.Table) string {
+	return " FROM {" + string(table) + "} " + t.e.As + alias(table)
+}
+
+// hinted is like from, and adds the engine's hint.
+func (t *Tables) hinted(table dialect.Table, byID bool) string {
+	return t.from(table) + t.hint(table, byID)
+}
+
+func (t *Tables) hint(table dialect.Table, byID bool) string {
+	if t.e.Hint == nil {
+		return ""
+	}
+	return t.e.Hint(table, byID)
+}

@@ -1,0 +1,95 @@
+package lookout
+
+import (
+	"context"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
+)
+
+// A consumer's backlog is the messages that wait only for their turn at a handler.
+//
+// Those are the ready messages, and the due retries that meet [frozen.AwaitsTurn], with the held messages behind them.
+// A message that has failed, is paused, or waits for an outage or a deploy does not count. Nor do the held messages
+// behind it. So a blocked key or type never stops the others.
+
+// ParkedBacklog counts the parked part of a backlog with the given counts. It may stop at limit.
+func ParkedBacklog(ctx context.Context, e *engine.Engine, db dialect.DB, s dialect.Stats, limit int64) (int64, error) {
+	switch {
+	case s.Retry == 0:
+		return 0, nil
+	case e.Has.Builtin:
+		return sqlrepair.New(e.SQL(), db).CountBacklog(ctx)
+	default:
+		return countListed(ctx, e.Store, db, limit)
+	}
+}
+
+// countListed is [ParkedBacklog] for an engine that is not built in. It leaves out held messages.
+func countListed(ctx context.Context, store dialect.Store, db dialect.DB, limit int64) (int64, error) {
+	retries := dialect.Filter{All: true, States: []string{dialect.Retry}}
+	var n, after int64
+	for n < limit {
+		page, err := store.Parked(ctx, db, retries, after, dialect.MaxList)
+		if err != nil || len(page) == 0 {
+			return n, err
+		}
+		for i := range page {
+			p := &page[i]
+			if p.Attempts == 0 && p.DueIn.V <= 0 && frozen.AwaitsTurn(p.Reason) {
+				n++
+			}
+			after = p.Pos
+		}
+	}
+	return n, nil
+}
+
+// sampled is about how many messages MainType reads.
+const sampled = 1000
+
+// MainType returns the most frequent type among the backlog's first messages. It returns "" if it cannot tell.
+func MainType(ctx context.Context, e *engine.Engine, db dialect.DB) (string, error) {
+	if !e.Has.Builtin {
+		return "", nil
+	}
+	rows, err := sample(ctx, e, db)
+	counts := make(map[string]int)
+	var most string
+	for i := range rows {
+		name := rows[i].Type
+		counts[name]++
+		if counts[name] > counts[most] {
+			most = name
+		}
+	}
+	return most, err
+}
+
+// sample returns the backlog's first retries, if most of it is parked, and otherwise the first ready rows.
+func sample(ctx context.Context, e *engine.Engine, db dialect.DB) ([]sqlrepair.Row, error) {
+	const limit = 100 * sampled
+	s, err := e.Store.Stats(ctx, db, limit)
+	if err != nil {
+		return nil, err
+	}
+	parked, err := ParkedBacklog(ctx, e, db, s, limit)
+	if err != nil {
+		return nil, err
+	}
+	tables := sqlrepair.New(e.SQL(), db)
+	if parked > s.Ready {
+		return tables.Backlog(ctx, sampled)
+	}
+	var all []sqlrepair.Row
+	for lane := range s.LanesTotal {
+		rows, err := tables.Ready(ctx, dialect.Filter{}, lane, 0, sampled/s.LanesTotal+1)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, rows...)
+	}
+	return all, nil
+}

@@ -1,0 +1,123 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+)
+
+// Brokers lists the kinds of broker that a relay publishes to, sorted and without repeats. It is empty if the
+// relay knows none of them, or is of an older release.
+type Brokers []string
+
+// Differs reports whether one of two relays is known to lack a kind that the other has.
+func (b Brokers) Differs(other Brokers) bool { return b.lacksOneOf(other) || other.lacksOneOf(b) }
+
+func (b Brokers) lacksOneOf(other Brokers) bool {
+	if len(b) == 0 || slices.Contains(b, OtherBroker) {
+		return false
+	}
+	return slices.ContainsFunc(other, func(kind string) bool { return kind != OtherBroker && !slices.Contains(b, kind) })
+}
+
+// A Mix holds the brokers of several relays, by owner.
+type Mix map[string]Brokers
+
+// MixOf returns the brokers in the confirmations. A relay that was killed may still be among them.
+func MixOf(followers map[string]Follower) Mix {
+	m := make(Mix, len(followers))
+	for owner, f := range followers {
+		m[owner] = f.Brokers
+	}
+	return m
+}
+
+// Unlike returns the relays whose brokers differ from b.
+func (m Mix) Unlike(b Brokers) (owners []string) {
+	for owner, theirs := range m {
+		if theirs.Differs(b) {
+			owners = append(owners, owner)
+		}
+	}
+	return owners
+}
+
+// differing returns the relays whose brokers differ from another's.
+func (m Mix) differing() Mix {
+	found := maps.Clone(m)
+	maps.DeleteFunc(found, func(_ string, b Brokers) bool { return len(m.Unlike(b)) == 0 })
+	return found
+}
+
+// Running returns the relays that send heartbeats or hold a lane.
+func (m Mix) Running(ctx context.Context, e *engine.Engine, db dialect.DB) (Mix, error) {
+	relays, err := e.Relays(ctx, db)
+	if e.UnlessAbsent(err) != nil {
+		return nil, err
+	}
+	lanes, err := e.ViewLanes(ctx, db)
+	if e.UnlessAbsent(err) != nil {
+		return nil, err
+	}
+	running := make(Mix)
+	for owner := range Owners(relays, lanes) {
+		running[owner] = m[owner]
+	}
+	return running, nil
+}
+
+// The cause and the remedy of a warning about relays whose brokers differ.
+const (
+	MixCause  = "relays publish to different kinds of broker, so each broker gets only some of the messages"
+	MixRemedy = "stop the wrong relay, then replay the messages that were published while it ran; see docs/operate/replays.md"
+)
+
+// String names the relays whose brokers differ from another's, as in `"a", "b" to kafka; "c" to stdout`. It
+// returns "" if there are none.
+func (m Mix) String() string {
+	const mostOwners = 3 // for each list of kinds
+	byKinds := make(map[string][]string)
+	for owner, b := range m.differing() {
+		kinds := strings.Join(b, " and ")
+		byKinds[kinds] = append(byKinds[kinds], strconv.Quote(owner))
+	}
+	var parts []string
+	for _, kinds := range slices.Sorted(maps.Keys(byKinds)) {
+		owners := slices.Sorted(slices.Values(byKinds[kinds]))
+		names := strings.Join(owners[:min(len(owners), mostOwners)], ", ")
+		if more := len(owners) - mostOwners; more > 0 {
+			names += fmt.Sprintf(" and %d more", more)
+		}
+		parts = append(parts, names+" to "+kinds)
+	}
+	return strings.Join(parts, "; ")
+}
+
+// MixWarning returns a warning if running relays publish to different kinds of broker, and otherwise "".
+// It treats a table that it cannot read as empty.
+func MixWarning(ctx context.Context, e *engine.Engine, db dialect.DB) string {
+	followers, _ := Followers(ctx, e.Controller, db)
+	all := MixOf(followers)
+	if len(all.differing()) == 0 {
+		return ""
+	}
+	running, _ := all.Running(ctx, e, db)
+	if len(running.differing()) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s (%s): %s", MixCause, running, MixRemedy)
+}
+
+// AskToConfirm makes the running relays confirm again after their next poll, and so read each other's confirmations.
+// It changes the stamp by renewing a rule without effect, which the relays later delete.
+func AskToConfirm(ctx context.Context, c dialect.Controller, db dialect.DB) error {
+	_, err := Change(ctx, c, db, Backlog{}.scope(), func(*Rule, time.Time) bool { return true })
+	return err
+}

@@ -1,0 +1,13 @@
+// Package control defines what the table PREFIX_control holds. Operators write rules. Relays book their
+// share of a pace, confirm the rules that they follow, report wrong hashes, and mark an outbox that handlers serve.
+// See docs/internals/decisions.md, 48, 49 and 51.
+//
+// # Files
+//
+//   - rule.go stores pauses, rate limits and TTLs, and pace.go the bookings of a rate limit.
+//   - shelf.go puts a message on a rule's shelf, and lists the shelves. backlog.go reserves shelves for noisy tenants.
+//   - follower.go stores the relays' confirmations, and obedience.go tells from them who follows the rules.
+//   - brokers.go tells from the confirmations whether relays publish to different kinds of broker. brokerkind.go names the kinds.
+//   - handlers.go stores the mark of a consumer's handlers, which a takeover deletes.
+//   - wronghash.go stores the last wrong hash.
+package control

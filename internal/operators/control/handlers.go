@@ -1,0 +1,63 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+)
+
+// handlersName names the entry of [Handlers]. It has the rules' kind, so it changes the stamp, and a running relay
+// reads it before its next claim. Older releases take it for a rule without effect, and keep it.
+//
+// Heartbeats could not replace the entry, because they vanish while the consumer is down.
+const handlersName = "handlers"
+
+// Handlers says that a consumer's handlers serve the outbox. It is zero if none do.
+type Handlers struct {
+	Consumer string `json:"consumer"`
+	// Wrapper is the Go type of a publisher that calls the consumer without showing it.
+	Wrapper string `json:"wrapper,omitempty"`
+	// Number is random, and changes with the entry.
+	Number int64 `json:"-"`
+}
+
+// IsHandlers reports whether an entry of the rules' kind holds [Handlers], and not a rule.
+func IsHandlers(e dialect.Entry) bool { return e.Name == handlersName }
+
+// Replace stores next in place of h. It does nothing if h has changed since it was read.
+func (h Handlers) Replace(ctx context.Context, c engine.Table, db dialect.DB, next Handlers) error {
+	value, _ := json.Marshal(next) // it cannot fail
+	_, err := c.Swap(ctx, db, h.Number, dialect.Entry{Kind: dialect.RuleKind, Name: handlersName, Value: string(value), Number: newNumber()})
+	return err
+}
+
+// Delete deletes h. It does nothing if h has changed since it was read.
+func (h Handlers) Delete(ctx context.Context, c engine.Table, db dialect.DB) (ok bool, err error) {
+	return c.Swap(ctx, db, h.Number, dialect.Entry{Kind: dialect.RuleKind, Name: handlersName})
+}
+
+// An OtherConsumerError reports that a takeover names the wrong consumer. Its text lacks its subject, the consumer.
+type OtherConsumerError struct{ named, serving string }
+
+func (e OtherConsumerError) Error() string {
+	return fmt.Sprintf("is %q, but %q serves the outbox: check schema and prefix", e.named, e.serving)
+}
+
+// ForTakeOver returns the mark that a takeover from the consumer must delete, or nil if there is none.
+func ForTakeOver(ctx context.Context, e *engine.Engine, db dialect.DB, consumer string) (mark *Handlers, err error) {
+	state, err := Read(ctx, e.Table, db)
+	if errors.Is(err, engine.ErrLacks) {
+		err = nil
+	}
+	switch serving := state.Handlers.Consumer; {
+	case err != nil, serving == "":
+		return nil, err
+	case serving != consumer:
+		return nil, OtherConsumerError{consumer, serving}
+	}
+	return &state.Handlers, nil
+}

@@ -1,0 +1,69 @@
+package selection
+
+import (
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+)
+
+// A Filter adds conditions that are checked here, so that no engine's collation or clock arithmetic has a say.
+type Filter struct {
+	dialect.Filter
+	Conditions
+	// Headers is a condition too. Only rows from [Source.listerFor] can meet it.
+	Headers map[string]string
+}
+
+// Conditions are the part of a filter that no store sees. The times are in UTC, so that == recognizes a zero one.
+type Conditions struct {
+	Error          string
+	ExactError     bool
+	Failed         bool // any last error; only a list of published messages sets it
+	EnqueuedWithin time.Duration
+	EnqueuedSince  time.Time
+	EnqueuedBefore time.Time
+}
+
+// Plain reports whether a store can apply all of f.
+func (f *Filter) Plain() bool { return f.Conditions == Conditions{} && len(f.Headers) == 0 }
+
+// NeedsFull reports whether only a full source can apply f. Any other can check just the error.
+func (f *Filter) NeedsFull() bool {
+	return f.Conditions != Conditions{Error: f.Error, ExactError: f.ExactError} || len(f.Headers) > 0
+}
+
+// spares reports whether r is the notice of a loss that f does not name. Changing it would end an alarm unasked.
+func (f *Filter) spares(r *Row) bool { return r.Loss && len(f.IDs) == 0 && f.Type != frozen.LostType }
+
+// accepts reports whether r meets the added conditions. Ages count back from begun.
+func (f *Filter) accepts(r *Row, begun int64) bool {
+	age := begun - r.Created
+	switch {
+	case len(f.Headers) > 0 && !r.HasHeaders:
+		return false
+	case f.Failed && r.Reason == "":
+		return false
+	case f.OlderThan > 0 && age < f.OlderThan.Microseconds():
+		return false
+	case f.EnqueuedWithin > 0 && age >= f.EnqueuedWithin.Microseconds():
+		return false
+	case !f.EnqueuedBefore.IsZero() && r.Created >= f.EnqueuedBefore.UnixMicro():
+		return false
+	case r.Created < f.EnqueuedSince.UnixMicro():
+		return false
+	}
+	if r.State == dialect.Expired {
+		// Its last error counts only on request, so that a replay of discards by their error sends no expired message.
+		return f.acceptsError(dialect.ExpiredReason) || f.Outcome == dialect.Expired && f.acceptsError(r.Reason)
+	}
+	return f.acceptsError(r.Reason)
+}
+
+func (f *Filter) acceptsError(text string) bool {
+	if f.ExactError {
+		return text == f.Error
+	}
+	return strings.Contains(text, f.Error)
+}

@@ -1,0 +1,83 @@
+package selection
+
+import (
+	"fmt"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+)
+
+// This file words what a person should know before a command.
+
+// Notes is a list of sentences.
+type Notes []string
+
+// Count adds a note about n things, unless n is 0. The format's first verb gets the number and the noun.
+func (l *Notes) Count(n int, noun, format string) {
+	if n > 1 {
+		noun += "s"
+	}
+	if n > 0 {
+		*l = append(*l, fmt.Sprintf(format, fmt.Sprint(n, " ", noun)))
+	}
+}
+
+// Some adds a note about n of the selected messages, unless n is 0.
+func (l *Notes) Some(n int, text string) {
+	if n > 0 {
+		*l = append(*l, fmt.Sprint(n, " of the messages ", text))
+	}
+}
+
+const nameLoss = "name it with --id or --type " + frozen.LostType
+
+// WaitingNotes returns the notes of a requeue or a discard.
+func (c *Counts) WaitingNotes() (notes Notes) {
+	notes.Count(c.Losses, "notice", "this takes %s of a loss, and ends that alarm; the lost messages do not come back")
+	notes.Count(c.Spared.Losses, "notice", "this spares %s of a loss: to acknowledge a loss, discard its notice, and "+nameLoss)
+	return notes
+}
+
+// DiscardNotes returns the further notes of a discard.
+func (o Order) DiscardNotes() (notes Notes) {
+	notes.Count(o.Released, "newer message", "this releases %s of the same keys, and no undo or corrected copy can precede one that is delivered: "+
+		"`outbox edit` corrects a payload in its place")
+	if o.Doubt != "" {
+		notes = append(notes, "cannot know how many newer messages this releases in all, because "+o.Doubt)
+	}
+	return notes
+}
+
+// Notes returns the notes of a replay. Run may add one.
+func (p *Plan) Notes() (notes Notes) {
+	notes.Count(p.Order.Overtaken, "key", "delivery has gone on in %s, so messages would arrive out of order, after newer ones")
+	if p.Order.Doubt != "" {
+		notes = append(notes, "cannot know all the keys that have gone on, because "+p.Order.Doubt+": messages may arrive out of order")
+	}
+	notes.Count(p.Spared.Overtaken, "message", "this leaves %s discarded for that reason: --reorder sends those too")
+	notes.Count(p.Spared.Expired, "expired message", "this leaves out %s: to send one anyway, give its --id to `outbox replay`")
+	notes.Count(p.Spared.Losses, "notice", "this leaves out %s of a loss: to raise an alarm again, "+nameLoss)
+	if p.q.Outcome == dialect.Discarded {
+		notes.Count(p.States[dialect.Expired], "expired message", "this also sends %s: `outbox undo` leaves those out")
+	}
+	notes.Count(p.Losses, "notice", "this brings back %s of a loss, and that alarm")
+	if p.Racing {
+		notes.Count(p.Unpaused, "message", "the topic and type of %s are not paused, so relays may send newer messages of the same key meanwhile, "+
+			"and older ones twice: `outbox pause --topic TOPIC --wait` stops those that still wait")
+	}
+	notes.Some(p.Delayed, "will be scheduled again, for the original due time")
+	notes.Some(p.CameDue, "came due while discarded, and may arrive out of order: a scheduled message follows all that its key has by now")
+	notes.Some(p.Undated, "may go out early: an older release discarded them while scheduled, so their due time is unknown and a replay sends them now")
+	if p.Displaced {
+		notes = append(notes, "the messages follow newer ones of their keys, because this user may not park messages: "+
+			"apply `outbox schema --grants` again before the next undo")
+	}
+	return notes
+}
+
+// Notes returns the notes of an undo. Run may add one.
+func (u *Undo) Notes() Notes {
+	notes := u.Plan.Notes()
+	notes.Some(u.Late, "stayed discarded, because their keys may have gone on since the selection")
+	return notes
+}

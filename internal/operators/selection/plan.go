@@ -1,0 +1,119 @@
+package selection
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/operators/control"
+)
+
+// A Plan is a replay whose messages are fixed. The caller must close it.
+type Plan struct {
+	Counts
+	Order Order
+	// Set lists the messages. It is nil if the cursor fixes them.
+	Set *Set
+	// Racing reports whether the replay is an undo that races with relays.
+	Racing bool
+	// Displaced is set by Run; see [Replay].
+	Displaced bool
+
+	s    *Source
+	q    Request
+	opts Options
+}
+
+// RunReplay replays the messages of q, and returns their number, even with an error.
+func (s *Source) RunReplay(ctx context.Context, q Request, opts Options) (int, error) {
+	if s.storeReplays(q) {
+		return s.run(ctx, q, opts, s.storeStep(q.Filter, opts.DryRun))
+	}
+	p, err := s.listReplay(ctx, q, opts)
+	if err != nil {
+		return 0, &StoppedError{Resume: q.position(q.Cursor), Err: err}
+	}
+	defer p.Close() //nolint:errcheck // the result matters more than a temporary file
+	return p.Run(ctx)
+}
+
+// PlanReplay fixes the messages that RunReplay would replay. It ignores opts.DryRun.
+func (s *Source) PlanReplay(ctx context.Context, q Request, opts Options) (*Plan, error) {
+	opts.DryRun = false
+	q.rules, _ = control.Rules(ctx, s.engine.Controller, s.db) // an error at worst causes a needless warning
+	plan := s.countReplay
+	// With a limit, only a list keeps later messages from taking the place of those that are gone.
+	if s.Full() && (opts.Limit > 0 || len(q.IDs) > 0 || !s.storeReplays(q)) {
+		plan = s.listReplay
+	}
+	p, err := plan(ctx, q, opts)
+	if err != nil {
+		return nil, err
+	}
+	p.Racing = p.races(ctx)
+	p.Order, err = p.order(ctx)
+	if err != nil {
+		return nil, errors.Join(err, p.Close())
+	}
+	return p, nil
+}
+
+// races reports whether the replay is an undo that races with relays.
+func (p *Plan) races(ctx context.Context) bool {
+	return p.Set != nil && p.q.Undoes(p.Set) && p.Unpaused > 0 && control.HasRelay(ctx, p.s.engine, p.s.db)
+}
+
+// Close frees the plan's list.
+func (p *Plan) Close() error {
+	if p.Set == nil {
+		return nil
+	}
+	return p.Set.Close()
+}
+
+// storeReplays reports whether the store runs a replay without a list. Published messages need none: the cursor
+// fixes them, and they are in order.
+func (s *Source) storeReplays(q Request) bool {
+	simple := q.Outcome == dialect.Published && q.Plain() && !q.NewIDs
+	return simple || !s.Full()
+}
+
+// listReplay returns a plan with a list of the messages.
+func (s *Source) listReplay(ctx context.Context, q Request, opts Options) (*Plan, error) {
+	set, err := s.ForReplay(ctx, q, opts.Limit)
+	if err != nil {
+		return nil, err
+	}
+	return &Plan{Counts: set.Counts, Set: set, s: s, q: q, opts: opts}, nil
+}
+
+// countReplay returns a plan that the store runs.
+func (s *Source) countReplay(ctx context.Context, q Request, opts Options) (*Plan, error) {
+	n, err := s.run(ctx, q, Options{Limit: opts.Limit, DryRun: true}, s.storeStep(q.Filter, true))
+	if err != nil {
+		return nil, err
+	}
+	counts := Counts{Len: n}
+	if n > 0 && q.Outcome != "" {
+		counts.States = map[string]int{q.Outcome: n}
+	}
+	opts.Limit = n
+	return &Plan{Counts: counts, s: s, q: q, opts: opts}, nil
+}
+
+// Run replays the messages, and returns their number, even with an error.
+func (p *Plan) Run(ctx context.Context) (int, error) {
+	if p.Set == nil {
+		if p.Len == 0 {
+			return 0, nil
+		}
+		return p.s.run(ctx, p.q, p.opts, p.s.storeStep(p.q.Filter, false))
+	}
+	steps := p.s.Replay(p.q, p.Set)
+	defer steps.Close()
+	steps.DryRun = p.opts.DryRun
+	n, err := p.s.run(ctx, p.q, p.opts, steps.Step)
+	p.Displaced = steps.Displaced
+	return n, cmp.Or(err, steps.Err())
+}

@@ -1,0 +1,182 @@
+package selection
+
+import (
+	"cmp"
+	"errors"
+	"iter"
+	"slices"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/operators/control"
+	"github.com/outbox-suite/outbox/internal/operators/spool"
+)
+
+// Counts describes the messages of a set.
+type Counts struct {
+	Len    int
+	States map[string]int
+	// Delayed counts the discarded messages that are not due yet. Undated counts those that were discarded
+	// while scheduled, by a release that kept no due time.
+	Delayed, Undated int
+	// CameDue counts the discarded scheduled messages with a key whose due time has passed.
+	CameDue int
+	// Unpaused counts the messages of a replay that no pause covers. A pause of a destination does not
+	// count, because only relays know a message's destination.
+	Unpaused int
+	// Losses counts the notices of a loss.
+	Losses int
+	// Spared counts the messages that match the filter, but are not in the set.
+	Spared Spared
+}
+
+// Spared counts messages by the reason for leaving them out.
+type Spared struct {
+	// Losses counts the notices that the filter does not name.
+	Losses int
+	// Expired and Overtaken count what an undo would send too late, or perhaps out of order.
+	Expired, Overtaken int
+}
+
+// A Set holds selected messages, in the order in which a command changes them.
+type Set struct {
+	Counts
+	entries *spool.Spool[entry]
+	limit   int // 0 means none
+	added   int
+	rules   []control.Rule // for Unpaused
+}
+
+// An entry names a selected message.
+type entry struct {
+	Rank rank
+	ID   [16]byte
+	// These are as in the selected row.
+	KeyHash, Seq, Created, At int64
+
+	State            int8 // an index of states
+	Delayed, Undated bool
+	CameDue          bool
+	Paused, Loss     bool
+	Placed           bool // it has a place in a key
+}
+
+// A rank orders entries.
+type rank [2]int64
+
+func (r rank) compare(other rank) int { return slices.Compare(r[:], other[:]) }
+
+var states = append(control.WaitingStates(), dialect.Published, dialect.Discarded, dialect.Expired)
+
+// errEnough ends a listing early.
+var errEnough = errors.New("enough rows")
+
+// stopped returns the error of a listing that may have ended early.
+func stopped(err error) error {
+	if errors.Is(err, errEnough) {
+		return nil
+	}
+	return err
+}
+
+// collect returns the first limit messages (0 means all) of those that fill adds. A negative limit selects none.
+func collect(limit int, fill func(*Set) error) (*Set, error) {
+	set := &Set{limit: limit}
+	set.entries = spool.New(func(a, b entry) int { return cmp.Or(a.Rank.compare(b.Rank), compareIDs(a.ID, b.ID)) })
+	if limit < 0 {
+		return set, nil
+	}
+	err := stopped(fill(set))
+	if err == nil {
+		err = set.count()
+	}
+	if err != nil {
+		return nil, errors.Join(err, set.Close())
+	}
+	return set, nil
+}
+
+// add adds a row. A message that is added twice with the same rank counts once.
+func (s *Set) add(r *Row, at rank) {
+	e := entry{Rank: at, ID: r.ID, Seq: r.Seq, Created: r.Created, At: r.At, State: int8(slices.Index(states, r.State))} //nolint:gosec // there are few states
+	e.KeyHash = r.KeyHash
+	e.Placed = r.Key.Valid && r.Seq != 0
+	e.Loss = r.Loss
+	if r.State == dialect.Discarded && r.Seq == 0 && !r.Loss {
+		e.Delayed = r.Due > r.Now
+		e.CameDue = r.Key.Valid && r.Due != 0 && !e.Delayed
+		e.Undated = r.Due == 0 && r.Unmarked == ""
+	}
+	e.Paused = paused(r, s.rules)
+	s.entries.Add(e)
+	s.added++
+}
+
+// full reports whether the set has reached its limit.
+func (s *Set) full() bool { return s.limit > 0 && s.added >= s.limit }
+
+func (s *Set) count() error {
+	s.States = make(map[string]int)
+	return s.each(func(e entry) {
+		s.Len++
+		s.States[states[e.State]]++
+		if e.Delayed {
+			s.Delayed++
+		}
+		if e.CameDue {
+			s.CameDue++
+		}
+		if e.Undated {
+			s.Undated++
+		}
+		if e.Loss {
+			s.Losses++
+		}
+		if !e.Paused {
+			s.Unpaused++
+		}
+	})
+}
+
+// each calls visit for the entries up to the limit.
+func (s *Set) each(visit func(entry)) error {
+	for step, err := range s.steps() {
+		if err != nil {
+			return err
+		}
+		for _, e := range step {
+			visit(e)
+		}
+	}
+	return nil
+}
+
+// steps yields the entries up to the limit, [Step] at a time.
+func (s *Set) steps() iter.Seq2[[]entry, error] {
+	return func(yield func([]entry, error) bool) {
+		var step []entry
+		total := 0
+		for e, err := range s.entries.All() {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			step = append(step, e)
+			total++
+			if total == s.limit {
+				break
+			}
+			if len(step) == Step {
+				if !yield(step, nil) {
+					return
+				}
+				step = nil
+			}
+		}
+		if len(step) > 0 {
+			yield(step, nil)
+		}
+	}
+}
+
+// Close frees the set's entries.
+func (s *Set) Close() error { return s.entries.Close() }

@@ -1,0 +1,147 @@
+package selection
+
+import (
+	"context"
+	"slices"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/operators/control"
+)
+
+// ForRequeue selects up to limit parked messages (0 means all) that a requeue would change.
+func (s *Source) ForRequeue(ctx context.Context, f Filter, limit int) (*Set, error) {
+	requeueable := func(r *Row) bool { return !r.Erased && (r.State == dialect.Dead || r.Due > r.Now) }
+	return s.waiting(ctx, f, limit, oldestFirst, requeueable)
+}
+
+// ForDiscard selects up to limit waiting messages (0 means all), the ready ones first. A filter with ids and no states
+// selects a ready message only if no other message with its id is parked.
+func (s *Source) ForDiscard(ctx context.Context, f Filter, limit int) (*Set, error) {
+	parked := make(map[[16]byte]bool)
+	if len(f.States) == 0 {
+		rows, err := s.byID(ctx, dialect.ParkedTable, f, f.IDs)
+		if err != nil {
+			return nil, err
+		}
+		for i := range rows {
+			parked[rows[i].ID] = true
+		}
+		f.States = control.WaitingStates()
+	}
+	order := newestFirst
+	if !s.Full() && !slices.Contains(f.States, dialect.Held) {
+		order = oldestFirst // no selected message is released, and the engine's own replay follows the order of the discard
+	}
+	return s.waiting(ctx, f, limit, order, func(r *Row) bool { return r.State != dialect.Ready || !parked[r.ID] })
+}
+
+// ForExpiry selects the messages that a relay may expire.
+func (s *Source) ForExpiry(ctx context.Context, f Filter) (*Set, error) {
+	f.States = []string{dialect.Ready, dialect.Scheduled, dialect.Retry, dialect.Shelved, dialect.Held}
+	return s.waiting(ctx, f, 0, oldestFirst, (*Row).MayExpire)
+}
+
+// A direction is the order in which a command changes a key's messages.
+type direction int64
+
+const (
+	// oldestFirst keeps a relay from publishing a requeued message before an older one.
+	oldestFirst direction = 1
+	// newestFirst keeps a discard from releasing a message that it is about to take.
+	newestFirst direction = -1
+)
+
+// rank returns a waiting row's rank. Rows without a seq come first, since a discard races with their due time.
+func (d direction) rank(r *Row) rank {
+	if r.Seq == 0 {
+		return rank{int64(-1 - r.Lane), r.Pos}
+	}
+	return rank{int64(r.Lane), int64(d) * r.Seq}
+}
+
+// waiting selects the ready and parked messages that match f and that the command affects.
+func (s *Source) waiting(ctx context.Context, f Filter, limit int, order direction, affects func(*Row) bool) (*Set, error) {
+	return collect(limit, func(set *Set) error {
+		return s.walk(ctx, f, 0, func(r *Row) bool {
+			if f.spares(r) {
+				set.Spared.Losses++
+			} else if affects(r) {
+				set.add(r, order.rank(r))
+			}
+			return !set.full()
+		})
+	})
+}
+
+// walk passes the waiting rows that match f to visit, until that returns false. It skips parked rows up to the
+// pos after. Messages move from ready to parked, so it reads the tables in that order. It may find a message in both.
+func (s *Source) walk(ctx context.Context, f Filter, after int64, visit func(*Row) bool) error {
+	begun, err := s.listerFor(f).Now(ctx)
+	if err != nil {
+		return err
+	}
+	each := func(page []Row) error {
+		for i := range page {
+			r := &page[i]
+			if f.late(r, begun) || !f.accepts(r, begun) {
+				continue
+			}
+			if !visit(r) {
+				return errEnough
+			}
+		}
+		return nil
+	}
+	parked := f
+	if slices.Contains(f.States, dialect.Ready) {
+		parked.States = slices.DeleteFunc(slices.Clone(f.States), func(state string) bool { return state == dialect.Ready })
+		if err := s.walkReady(ctx, f, begun, each); err != nil || len(parked.States) == 0 {
+			return err
+		}
+	}
+	if len(f.IDs) > 0 {
+		rows, err := s.byID(ctx, dialect.ParkedTable, parked, f.IDs)
+		if err != nil {
+			return err
+		}
+		return each(slices.DeleteFunc(rows, func(r Row) bool { return r.Pos <= after }))
+	}
+	return s.pages(ctx, Row{Pos: after}, func(last Row, n int) ([]Row, error) {
+		page, err := s.listerFor(f).Parked(ctx, parked.Filter, last.Pos, n)
+		return unlessAllNew(page, begun), err
+	}, each)
+}
+
+func (s *Source) walkReady(ctx context.Context, f Filter, begun int64, each func([]Row) error) (err error) {
+	if len(f.IDs) > 0 {
+		rows, err := s.byID(ctx, dialect.ReadyTable, f, f.IDs)
+		if err != nil {
+			return err
+		}
+		return each(rows)
+	}
+	for lane := 0; lane < s.lanes && err == nil; lane++ {
+		err = s.pages(ctx, Row{}, func(last Row, n int) ([]Row, error) {
+			page, err := s.listerFor(f).Ready(ctx, f.Filter, lane, last.Seq, n)
+			return unlessAllNew(page, begun), err
+		}, each)
+	}
+	return err
+}
+
+// unlessAllNew drops a page of messages that were all enqueued since begun. So a listing ends even if producers outrun it.
+func unlessAllNew(page []Row, begun int64) []Row {
+	if slices.ContainsFunc(page, func(r Row) bool { return !between(begun, r.Created, r.Now) }) {
+		return page
+	}
+	return nil
+}
+
+// late reports whether r came to match f only after begun: it is new, or has just died.
+func (f *Filter) late(r *Row, begun int64) bool {
+	onlyDead := slices.Equal(f.States, []string{dialect.Dead})
+	return between(begun, r.Created, r.Now) || onlyDead && between(begun, r.At, r.Now)
+}
+
+// between reports whether t lies between begun and now. A later t is an old one, from before the clock was set back.
+func between(begun, t, now int64) bool { return begun < t && t <= now }

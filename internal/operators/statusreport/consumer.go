@@ -1,0 +1,206 @@
+package statusreport
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/handling/lookout"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
+)
+
+// A Consumer sums up the receivers of an outbox. The zero value describes an outbox that only sends.
+type Consumer struct {
+	// Name is the consumer's name, or a list if the receivers disagree.
+	Name string
+	// Receivers holds those that run, and then the others, latest first.
+	Receivers []Receiver
+	// Waiting counts the messages that are still in brokers. It is -1 if no receiver knows.
+	Waiting int64
+	// Stored, Duplicates and Undecodable are sums over Receivers.
+	Stored, Duplicates, Undecodable int64
+	// Stall says why no messages arrive from the consumer's source, and what to do. It is empty if a
+	// receiver works, or if none has a source.
+	Stall string
+	// AtLimit says what has filled the backlog, and what to do. Only [DiagnoseConsumer] sets it, if a receiver is [Full].
+	AtLimit string
+	// Losses holds the oldest losses that no operator has acknowledged.
+	Losses []Loss
+	// Unknown says why the receivers may not be read. All else is then zero.
+	Unknown string
+}
+
+// LateConsumer says what to check if a consumer's messages wait too long.
+const LateConsumer = "is the consumer running, and do its handlers keep up?"
+
+// Receiver is an instance that stores incoming messages.
+type Receiver struct{ outbox.ReceiverState }
+
+// The states of a receiver.
+const (
+	Receiving = "receiving"
+	Full      = "full"    // it waits until the backlog shrinks
+	Failing   = "failing" // its source or its database fails
+	Stopped   = "stopped" // it has stopped, or no longer reports
+	Direct    = "direct"  // a producer's relay publishes to it, and it reports only while messages arrive
+)
+
+// State returns the receiver's state.
+func (r Receiver) State() string {
+	switch {
+	case r.Source == "" && (r.Failure == "" || r.Seen > time.Minute): // a relay that fails tries again sooner
+		return Direct
+	case r.Source != "" && !r.Running:
+		return Stopped
+	case r.Failure != "":
+		return Failing
+	case r.Full:
+		return Full
+	}
+	return Receiving
+}
+
+// ReadConsumer reads the receivers of o. Grants that are older than the receivers' table cause no error; see
+// [Consumer.Unknown].
+func ReadConsumer(ctx context.Context, o *outbox.Outbox) (Consumer, error) {
+	list, err := o.Receivers(ctx)
+	failure, _ := errors.AsType[*outbox.Error](err)
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		return Consumer{}, nil
+	case failure != nil && failure.Class == dialect.Other && ctx.Err() == nil:
+		return Consumer{Unknown: fmt.Sprintf("%v; if a privilege is missing, apply `outbox schema --grants%s` again", err, shell.Selector(o.Tables()))}, nil
+	case err != nil || len(list) == 0:
+		return Consumer{}, err
+	}
+	c := sumUp(list, o.Tables().Prefix, engine.Of(o).ReportRows(o.Tables().Prefix))
+	some, err := o.Store().Stats(ctx, o.DB(), 1)
+	if err == nil {
+		c.Losses, err = ReadLosses(ctx, o, some)
+	}
+	return c, err
+}
+
+// DiagnoseConsumer is like [ReadConsumer], but also samples a full backlog for [Consumer.AtLimit]. That may take seconds.
+func DiagnoseConsumer(ctx context.Context, o *outbox.Outbox) (Consumer, error) {
+	c, err := ReadConsumer(ctx, o)
+	if c.first(Full) != nil {
+		c.AtLimit = explainLimit(ctx, o)
+	}
+	return c, err
+}
+
+// explainLimit returns [Consumer.AtLimit].
+func explainLimit(ctx context.Context, o *outbox.Outbox) string {
+	const effect = "the backlog is at its limit, so all types wait"
+	name, err := Within(ctx, glance, func(ctx context.Context) (string, error) { return lookout.MainType(ctx, engine.Of(o), o.DB()) })
+	if err != nil || name == "" {
+		return effect + ": if the handlers are slow, raise their Concurrency or MaxBacklog (--max-backlog); if they fail, see `outbox parked --state retry`"
+	}
+	command := "outbox parked --state retry"
+	if shell.Quote(name) == name { // as in [Waits.SeeRetries]
+		command += " --type " + name
+	}
+	const ifSlow = "if its handler is slow, raise its Concurrency, give the type a consumer of its own, or raise MaxBacklog (--max-backlog)"
+	return fmt.Sprintf("%s; its main type is %q: %s; if it fails, see `%s`", effect, name, ifSlow, command)
+}
+
+func sumUp(list []outbox.ReceiverState, prefix, reportRows string) Consumer {
+	slices.SortStableFunc(list, func(a, b outbox.ReceiverState) int {
+		switch {
+		case a.Running && b.Running:
+			return 0
+		case a.Running:
+			return -1
+		case b.Running:
+			return 1
+		}
+		return cmp.Compare(a.Seen, b.Seen)
+	})
+	c := Consumer{Waiting: -1}
+	var names []string
+	waiting := make(map[[2]string]int64) // instances with the same name and source count the same messages
+	for _, s := range list {
+		c.Receivers = append(c.Receivers, Receiver{s})
+		c.Stored, c.Duplicates, c.Undecodable = c.Stored+s.Stored, c.Duplicates+s.Duplicates, c.Undecodable+s.Undecodable
+		if s.Consumer != "" && !slices.Contains(names, s.Consumer) {
+			names = append(names, s.Consumer)
+		}
+		if queue := [2]string{s.Consumer, s.Source}; s.Running && s.Waiting >= 0 {
+			waiting[queue] = max(waiting[queue], s.Waiting)
+		}
+	}
+	for _, n := range waiting {
+		c.Waiting = max(c.Waiting, 0) + n
+	}
+	c.Name = cmp.Or(strings.Join(names, ", "), prefix)
+	c.Stall = c.stall(reportRows)
+	return c
+}
+
+func (c Consumer) stall(reportRows string) string {
+	works := make(map[string]bool) // by source
+	for _, r := range c.Receivers {
+		if state := r.State(); state == Receiving || state == Full {
+			works[r.Source] = true
+		}
+	}
+	for _, r := range c.Receivers {
+		if r.State() == Failing && !works[r.Source] {
+			return fmt.Sprintf("no receiver works: %s: %s", cmp.Or(r.Source, "from a relay"), r.Failure)
+		}
+	}
+	if len(works) > 0 {
+		return "" // a stopped receiver may have had a source that was replaced
+	}
+	if r := c.first(Stopped); r != nil {
+		return fmt.Sprintf("no receiver takes messages from %s: start the consumer or read its log, or if it is retired, delete %s", r.Source, reportRows)
+	}
+	return ""
+}
+
+// first returns the first receiver in a state, or nil.
+func (c Consumer) first(state string) *Receiver {
+	if i := slices.IndexFunc(c.Receivers, func(r Receiver) bool { return r.State() == state }); i >= 0 {
+		return &c.Receivers[i]
+	}
+	return nil
+}
+
+// Exists reports whether the outbox is known to be a consumer's.
+func (c Consumer) Exists() bool { return len(c.Receivers) > 0 }
+
+// HasSource reports whether any receiver has a source.
+func (c Consumer) HasSource() bool {
+	return slices.ContainsFunc(c.Receivers, func(r Receiver) bool { return r.Source != "" })
+}
+
+// mostEarlier is how many receivers that do not run are worth showing. A crash loop leaves hundreds.
+const mostEarlier = 3
+
+// Latest returns the receivers that run, and the latest few of the others.
+func (c Consumer) Latest() []Receiver {
+	if i := slices.IndexFunc(c.Receivers, func(r Receiver) bool { return !r.Running }); i >= 0 {
+		return c.Receivers[:min(i+mostEarlier, len(c.Receivers))]
+	}
+	return c.Receivers
+}
+
+// Earlier counts the receivers that [Consumer.Latest] leaves out.
+func (c Consumer) Earlier() int { return len(c.Receivers) - len(c.Latest()) }
+
+// Summary describes the consumer in one line, for a list of outboxes.
+func (c Consumer) Summary() string {
+	lag := ""
+	if c.Waiting >= 0 {
+		lag = fmt.Sprintf("in broker %d, ", c.Waiting)
+	}
+	return fmt.Sprintf("consumer %s: %sduplicates %d, undecodable %d", c.Name, lag, c.Duplicates, c.Undecodable)
+}

@@ -1,0 +1,49 @@
+package statusreport
+
+import (
+	"context"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/operators/control"
+)
+
+// Outcomes names the messages that an outbox stores as published. A consumer has handled or ignored those.
+type Outcomes struct {
+	box         *outbox.Outbox
+	consumer    string // empty for a producer
+	hasHandlers bool
+}
+
+// ReadOutcomes learns whether o is a consumer's. It ignores errors, which older grants cause.
+func ReadOutcomes(ctx context.Context, o *outbox.Outbox) Outcomes {
+	state, _ := control.Read(ctx, engine.Of(o).Table, o.DB())
+	if state.Handlers.Consumer != "" {
+		return Outcomes{box: o, consumer: state.Handlers.Consumer, hasHandlers: true}
+	}
+	c, _ := ReadConsumer(ctx, o)
+	return Outcomes{box: o, consumer: c.Name}
+}
+
+// Word returns a message's state for people. A consumer's published message is "handled" or "ignored", or "done"
+// if the inbox does not tell.
+func (o Outcomes) Word(ctx context.Context, id uuid.UUID, state string) string {
+	if o.consumer == "" || state != outbox.Published {
+		return state
+	}
+	handled, err := o.box.Store().Recorded(ctx, o.box.DB(), o.consumer, id.String())
+	if handled {
+		return "handled"
+	}
+	// An ignored message has only its receipt, but so has one that a relay without handlers has passed on.
+	if err == nil && o.hasHandlers {
+		received, _ := o.box.Store().Recorded(ctx, o.box.DB(), frozen.Receipts, id.String())
+		if received {
+			return "ignored"
+		}
+	}
+	return "done"
+}
