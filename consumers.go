@@ -199,7 +199,11 @@ func positionSelection(topic string, list []position.Position) string {
 // TakeOver lets relays without handlers serve an outbox that the named consumer has served, and records the
 // action. The messages that they publish never reach its handlers. Stop the consumer first: whenever
 // it runs, it takes the outbox back. TakeOver does nothing if no handlers serve the outbox.
-// Unlike relay.Config.TakeOver, it does not check that the consumer has stopped.
+// Unlike a relay with relay.Config.TakeOver, it does not check that the consumer has stopped.
+//
+// Such a relay calls TakeOver at its start, once the consumer's instances are no longer listed. That takes up to 30s
+// after an instance was killed. The check misses a running consumer if the relay's or the consumer's heartbeats are
+// off.
 func (p *Operator) TakeOver(ctx context.Context, consumer string) error {
 	o := p.o
 	handlers, err := control.ForTakeOver(ctx, o.engine(), o.db, consumer)

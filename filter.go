@@ -21,6 +21,10 @@ import (
 
 // Filter selects messages for an operator. All fields that are set must match. Methods that
 // change messages refuse the zero Filter: set All to select everything.
+//
+// A filter with Headers reads in short transactions, and never matches an erased message. The audit log records the
+// headers' names without their values. An engine from another module cannot select by header: the error matches
+// [errors.ErrUnsupported].
 type Filter struct {
 	All bool
 	IDs []uuid.UUID
@@ -54,11 +58,8 @@ type Filter struct {
 	Error      string
 	ExactError bool
 	// Headers selects the messages that have all these headers with exactly these values, such as one tenant's. Case
-	// matters. A value must not be empty, and a name must not contain "=". An erased message has no headers.
-	//
-	// Headers have no index, so the call reads those of every message that matches the other fields, in short
-	// transactions. The audit log records the names without the values. For an engine from another module, the
-	// error matches [errors.ErrUnsupported].
+	// matters. A value must not be empty, and a name must not contain "=". Headers have no index, so the call reads
+	// those of every message that matches the other fields.
 	Headers map[string]string
 }
 

@@ -50,17 +50,10 @@ type Message struct {
 	// Delay schedules the message for at least this much later, by the database's clock. The
 	// message joins its key's order when it becomes due.
 	Delay time.Duration
-	// Deadline, if set, gives the message a TTL: no attempt starts after it, by the database's clock. The message is
-	// then recorded as [Expired], up to one round trip to the database early. An expiry never reorders a key.
-	//
-	// A message expires only when a relay could try it. So a paused message expires at the resume, and a dead letter
-	// at its requeue. A retry expires by its deadline or, during an outage, at the circuit breaker's next attempt.
-	//
-	// Deadline must be after any Delay. Without a delay, it may be in the past. A message that has both a key and
-	// a revision cannot have one, because its expiry would leave a gap.
-	//
-	// The deadline travels as the header and CloudEvents attribute "expirytime". A consumer honors that in any
-	// producer's events, if it is a time with a zone. A replayed message loses the header, and never expires.
+	// Deadline, if set, gives the message a TTL: no attempt starts after it, by the database's clock, and the message
+	// becomes [Expired]. An expiry never reorders a key. Deadline must be after any Delay, and a message with both a
+	// key and a revision cannot have one. It travels as the header and CloudEvents attribute "expirytime", which a
+	// consumer honors in any producer's events. Default: none.
 	Deadline time.Time
 }
 

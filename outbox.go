@@ -39,13 +39,9 @@ type Config struct {
 	// separate connection after the commit and may combine several wake-ups. The engine's
 	// Store must be a [dialect.Waker]. Default: false, since polling finds every message.
 	Notify bool
-	// Revisions numbers each key's messages 1, 2, 3 and so on, without gaps. Enqueue locks
-	// a row for the key until the transaction ends, so producers of one key take turns and
-	// need no lock of their own. [Outbox.LastRevision] returns the number assigned.
-	//
-	// Enqueue returns a [*RevisionError] if a message's Revision is set and is not the
-	// next. Messages with a key cannot be delayed. All producers of a table must use the
-	// same setting, and the engine's Store must be a [dialect.Reviser]. Default: false.
+	// Revisions numbers each key's messages 1, 2, 3 and so on, without gaps; see [Outbox.Enqueue]. Producers of one
+	// key then take turns, and messages with a key cannot be delayed. All producers of a table must use the same
+	// setting, and the engine's Store must be a [dialect.Reviser]. Default: false.
 	Revisions bool
 	// Logger receives the warnings of [Outbox.Check], [Outbox.Migrate], [Outbox.InTx] and
 	// [Outbox.WaitForDatabase]. Default: [slog.Default].

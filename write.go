@@ -25,6 +25,9 @@ import (
 // Config.Revisions, has the wrong revision ([*RevisionError]). After any other error,
 // roll tx back. An id that is already ready or scheduled yields [ErrDuplicateID].
 //
+// With Config.Revisions, Enqueue locks a row for each key until tx ends, so producers need no lock of their own.
+// A message's Revision must be 0 or the key's next. [Outbox.LastRevision] returns the number assigned.
+//
 // The number of messages has no limit. They usually take one statement, or two if only
 // some are delayed. Some engines split a large call.
 func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uuid.UUID, error) {

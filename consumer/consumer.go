@@ -31,6 +31,9 @@
 // by [Unavailable] or [RetryLater] costs no attempt. Nor does a database that fails before the handler starts. Each type
 // has its own limit of handlers, so a failing one delays no other. Nor does a slow one, until its backlog reaches Receive.MaxBacklog.
 //
+// A handler that ignores the end of its context no longer counts toward Concurrency. While three runs for a message
+// hang, further attempts fail without a run.
+//
 // A message whose type has no handler waits an hour for a deploy, and is then dead; see Config.UnknownWait.
 //
 // # Early commits and rollbacks
@@ -123,25 +126,27 @@ type Config struct {
 	// Concurrency is the most handlers that run at a time, of all types together. The pool may allow fewer.
 	// Default: 16, or a handler's own Concurrency if that is higher.
 	Concurrency int
-	// UnknownWait is how long a message is retried if no handler has its type, so that a deploy can add one. That costs
-	// no attempts, and holds the message's key. A restart begins the wait again. Default: 1h, or [NoWait] with SkipUnknown.
+	// UnknownWait is how long a message is retried if no handler has its type, so that a deploy can add one. That
+	// costs no attempts, but blocks the message's key. A restart begins the wait again. Default: 1h, or [NoWait] with
+	// SkipUnknown.
 	UnknownWait time.Duration
 	// SkipUnknown skips and logs a message if no handler has its type. See also [Consumer.Ignore].
 	// During a deploy, an old instance also skips a new type, unless UnknownWait is set too. `outbox replay` brings
 	// skipped messages back within the retention; with Revisions, it needs --new-ids. Default: the message is dead.
 	SkipUnknown bool
-	// Revisions handles each key's messages by their revision, starting at 1, however they arrive. A message
-	// that comes early is retried until its predecessors are there. The producer must set
-	// outbox.Config.Revisions, no other producer may use its keys, and the source must carry all their topics. To start a key
-	// later, or to pass a revision that will never come, see [Consumer.Skip]. With Revisions, the source may read a queue that
-	// keeps no order, and messages without a revision then have none. Relay.OnDead must not be PassKey. Default: false.
+	// Revisions handles each key's messages by their revision, starting at 1, however they arrive. An early message is
+	// retried until its predecessors are there; see [Consumer.Skip]. The producer must set outbox.Config.Revisions, no
+	// other producer may use its keys, and Source must carry all their topics. Default: false.
+	//
+	// Source may then read a queue that keeps no order, where messages without a revision have none. Relay.OnDead must
+	// not be PassKey.
 	Revisions bool
 	// TxOptions configures the handlers' transactions. After a deadlock or a serialization failure, the handler
 	// runs again within moments, and five such failures in a row cost one attempt. Default: the database's.
 	TxOptions *sql.TxOptions
-	// Outbox configures the outbox that [Open] makes, for example its Schema, or Inject for the traces of background jobs.
-	// Its Prefix must be empty or Name, and its Logger defaults to the one here. Its Inject, Limits and Revisions apply
-	// to what you enqueue, not to what is received. [New] ignores the field. Default: the zero value.
+	// Outbox configures the outbox that [Open] makes, for example its Schema. Its table Prefix must be empty or Name,
+	// and its Logger defaults to the one here. Its Inject, Limits and Revisions apply to what you enqueue, not to what
+	// is received. [New] ignores the field. Default: the zero value.
 	Outbox *outbox.Config
 	// Receive configures the receiver. Its Name and Logger default to those here. Its Start says where a new consumer begins.
 	Receive receive.Config

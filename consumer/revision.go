@@ -17,8 +17,9 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// Skip gives up the key's revisions up to and including this one; see Config.Revisions. It does nothing if the key
-// is past that. Requeue the message that waits, if it is dead.
+// Skip gives up the key's revisions up to and including this one; see Config.Revisions. Use it to start a key later,
+// or to pass a revision that will never come. It does nothing if the key is past that. Requeue the message that waits,
+// if it is dead.
 func (c *Consumer) Skip(ctx context.Context, key string, revision int64) error {
 	if last, err := c.inbox.Progress(ctx, c.outbox.DB(), c.cfg.Name, key); err != nil || last >= revision {
 		return err

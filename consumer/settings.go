@@ -15,10 +15,8 @@ import (
 // Settings are a handler's limits. A zero field takes its value from Config.Handlers, or else from the relay's
 // Config, or else has the default.
 type Settings struct {
-	// Timeout bounds one run of the handler, with its transaction. The calls of a shared transaction have one
-	// Timeout together. A handler that ignores its context is rolled back, but keeps running beside its retry,
-	// and no longer counts toward Concurrency. While three runs for a message hang, further attempts fail without a run.
-	// Default: 10s.
+	// Timeout bounds one run of the handler, with its transaction. The calls of a shared transaction have one Timeout
+	// together. A handler that ignores its context is rolled back, but keeps running beside its retry. Default: 10s.
 	Timeout time.Duration
 	// MaxAttempts is the number of failures that makes a message a dead letter. Default: 20.
 	MaxAttempts int
@@ -35,11 +33,9 @@ type Settings struct {
 	// BatchWait is how long a message waits for others to fill its batch. If newer messages of the same keys fill it,
 	// the batch starts within a second plus one poll. Default: 25ms.
 	BatchWait time.Duration
-	// ShareTx lets a handler of single messages handle several in one transaction while they are backlogged. It never waits
-	// for more. If the transaction fails, each message is tried alone, at no cost in attempts. The messages
-	// hold each other's locks, and one's failure repeats the others' outside calls. If Config.Handlers
-	// sets it, a BatchSize of 1 turns it off for one type. Your own [Begin] also needs [AllowShareTx]. The transaction
-	// rolls back if its next message has expired, or would start over a second after the first. Default: false.
+	// ShareTx lets a handler of single messages handle several in one transaction during a backlog. The messages then
+	// share their locks, and one's failure repeats the others' outside calls. Your own [Begin] also needs
+	// [AllowShareTx]. A BatchSize of 1 turns sharing off for one type. Default: false.
 	ShareTx bool
 }
 

@@ -10,6 +10,9 @@ import (
 // A shared transaction is a batch that calls an ordinary handler once for each message. It has no savepoints: one for
 // each message would add a round trip, and not help at a deadlock. Sharing is not the default, because it would
 // change the locks and outside calls of released programs.
+//
+// It never waits for more messages. It rolls back if its next message has expired, or would start over a second after
+// the first. After any failure, each message is tried alone, at no cost in attempts.
 
 // AllowShareTx lets Settings.ShareTx apply to the handlers of c that use begin. A shared transaction calls begin
 // once, with its first message's context. So allow it only if begin does the same for all messages, and

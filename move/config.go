@@ -22,12 +22,10 @@ type Config struct {
 	// Done limits the copied done messages to those settled within this time before the move. A
 	// negative value copies none. Default: all.
 	Done time.Duration
-	// Forward lets producers write to the source during the move, and for this long after the
-	// target opens. Their messages reach the target once each and in order per key. A message
-	// enqueued directly on the target can overtake one that is not yet forwarded. An outbox
-	// that counts revisions cannot forward, and writes to the inbox are never forwarded. For a
-	// message whose id is already waiting on the target, see [Report.Collided].
-	// Default: producers are refused.
+	// Forward lets producers write to the source outbox during the move, and for this long after the target opens.
+	// Their messages reach the target once each and in order per key, but one enqueued on the target can overtake
+	// them. An outbox with revisions cannot forward, and writes to the inbox are never forwarded. See also
+	// [Report.Collided]. Default: producers are refused.
 	Forward time.Duration
 	// Grace is how long relays get to release their lanes. The move then takes the remaining lanes by
 	// force, which may publish one batch per lane twice. Default: 5s.

@@ -114,16 +114,13 @@ type Config struct {
 	Name string
 	// Owner names the instance in reports. Default: host name, process id and a random suffix.
 	Owner string
-	// Start is where a new consumer begins: pass time.Now() to skip all that the broker has, or an earlier time. The source must
-	// be a [Starter]. The receiver keeps the earliest Start that it has ever had, so a restart skips nothing, even if the broker
-	// has lost the consumer's position. Start does not move an existing group. Kafka compares it with each record's
-	// timestamp, and NATS and Redis with the time when they stored the message. Default: the oldest message.
+	// Start is where a new consumer begins: pass time.Now() to skip all that the broker has, or an earlier time. The
+	// receiver keeps the earliest Start that it has ever had, so a restart skips nothing. Start does not move an
+	// existing group, and the [Source] must be a [Starter]. Default: the oldest message.
 	Start time.Time
-	// MaxBacklog is the number of waiting messages at which the receiver stops taking more, of any type. Each instance
-	// may exceed it by a tenth and a batch. Only messages that wait for their turn count. Those that are failed, dead or paused, or
-	// wait for an outage or a deploy, do not. Nor do the messages that they hold. So a blocked key or type
-	// never stops the others, but the database needs room for its messages. The limit does not bound a handler that is
-	// throttled or often unavailable: let that handler wait for a rate limiter. Default: 100,000.
+	// MaxBacklog is the number of messages waiting for their turn at which the receiver stops taking more, of any
+	// type. Failed, dead and paused messages do not count, nor do those that wait for an outage or a deploy. So the
+	// database needs room beyond the limit; see "Backlog" in docs/reference/limits.md. Default: 100,000.
 	MaxBacklog int
 	// MaxPayload is the largest payload in bytes. A larger message is kept as dead, in parts of this
 	// size, and holds its key. The outbox's own limits do not apply. Keep it below the largest statement that the

@@ -8,7 +8,11 @@ import (
 	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
-// This file keeps the backlog within its limit.
+// This file keeps the backlog within its limit. Each instance may exceed it by a tenth and a batch.
+//
+// Only messages that wait for their turn count. A message in the state held counts only if its key's first does. So a
+// blocked key or type never stops the others. But the limit does not bound a handler that is throttled or often
+// unavailable: such a handler must wait for a rate limiter of its own.
 //
 // Messages that do not count can still fill the backlog for a while. An unavailable handler's do until the relay has set
 // them aside, which begins after five failed calls in a row. A message that becomes its key's first during an outage

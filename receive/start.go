@@ -53,8 +53,9 @@ func (r *Receiver) prepare(ctx context.Context, source Source) (Source, error) {
 	return r.atStart(ctx, source, earlier, reportsErr == nil), nil
 }
 
-// atStart returns the source, set to the consumer's start. The receivers' reports carry that start from one run to
-// the next, and show whether the consumer is new, if they could be read.
+// atStart returns the source, set to the consumer's start. The receivers' reports carry that start from one run to the
+// next, so a restart skips nothing, even if the broker has lost the consumer's position. They also show whether the
+// consumer is new, if they could be read.
 func (r *Receiver) atStart(ctx context.Context, source Source, earlier []outbox.ReceiverState, reportsRead bool) Source {
 	start := r.cfg.Start
 	ranBefore := false

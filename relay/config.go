@@ -34,15 +34,16 @@ type Config struct {
 	// Owner names the relay in the lane table. It must be unique among running
 	// relays. Default: host name, process id and a random suffix.
 	Owner string
-	// Source and Prefix are passed to the publisher in each [Message]. They keep the messages of
-	// several outboxes apart when those share a publisher. Default: none.
+	// Source and Prefix are passed to the publisher in each [Message], to keep the messages of several outboxes apart
+	// when those share a publisher. Source is the CloudEvents source, and Prefix goes before the topic's name at the
+	// broker. It is not the table prefix. Default: none.
 	Source, Prefix string
 	// Destination names the publisher's broker, so that a control's [outbox.Scope] can select it. A publisher
 	// that implements [Destinations] names its own. Without either, the relay does not confirm a control
 	// by destination; see [outbox.Obedience]. Default: none.
 	Destination string
-	// Workers is how many lanes with a backlog the relay serves at a time. Lanes without a backlog do
-	// not count toward this limit, and the relay may serve more with Tenant, or while one type has a consumer's backlog. Default: 4.
+	// Workers is how many lanes with a backlog the relay serves at a time. Lanes without a backlog do not count. The
+	// relay may serve more with Tenant, or while one of a consumer's types has a backlog. Default: 4.
 	Workers int
 	// Batch is the most messages read and settled at a time. The relay holds at most one
 	// batch per worker. Default: 500.
@@ -57,12 +58,9 @@ type Config struct {
 	// Turn is how long the relay stays in a lane with a backlog, or with messages that it cannot publish. It then
 	// releases the lane as soon as its calls have ended. Default: 2s.
 	Turn time.Duration
-	// PollMin and PollMax bound the interval between empty polls. It doubles from PollMin to PollMax, with jitter.
-	// After a poll that takes 5ms or more, an idle relay waits at least ten times that long, up to 250ms. While every
-	// worker has a backlog, the interval is 250ms too. Lanes without a backlog are settled at intervals of 4*PollMin, or
-	// 100ms if that is shorter; a consumer waits five times as long. While wake-ups name the lane of
-	// every message, the polls that they do not cause are at least 10*PollMin apart, or PollMax/2 if that is shorter.
-	// Defaults: 25ms, 1s.
+	// PollMin and PollMax bound the interval between empty polls. It doubles from PollMin to PollMax, with jitter. A
+	// relay that is busy, has slow polls or can rely on wake-ups polls less often than PollMin allows. PollMin also
+	// sets how often outcomes are settled. Defaults: 25ms, 1s.
 	PollMin, PollMax time.Duration
 	// Listen wakes the relay by the engine's signals (see outbox.Config.Notify)
 	// on a connection of its own, which it closes instead of returning it to the pool. Default: false.
@@ -112,28 +110,13 @@ type Config struct {
 	// WaitForDatabase makes Run wait if the database is slow or away at the start. Each failed try is an [Erred]
 	// event. A wrong password, missing tables and other wrong settings still end Run at once. Default: false.
 	WaitForDatabase bool
-	// TakeOver names a consumer whose handlers this relay replaces. Without it, a relay that calls no handlers
-	// is refused on an outbox that handlers have served. The relay calls [outbox.Operator.TakeOver] at its start,
-	// which needs the operator's grants. Unless Heartbeat is off, it first waits until the consumer's instances
-	// are no longer listed, and is refused if one sends a heartbeat. That takes up to 30s after an instance was
-	// killed, and misses a consumer whose heartbeats are off. Default: none.
+	// TakeOver names a consumer whose handlers this relay replaces. Without it, a relay that calls no handlers is
+	// refused on an outbox that handlers have served. The relay needs the operator's grants, and is refused while the
+	// consumer sends heartbeats; see [outbox.Operator.TakeOver]. Default: none.
 	TakeOver string
-	// Tenant says what names a message's tenant: "topic", or a header, as in "header:tenant". The relay then shelves
-	// the backlog of a noisy tenant, so that other tenants pass it. Each key stays in order. The header's name is
+	// Tenant says what names a message's tenant: "topic", or a header, as in "header:tenant". The relay then shelves a
+	// noisy tenant's backlog, so that other tenants pass it. Each key stays in order. The header's name is
 	// case-sensitive, and messages without it count as one tenant's. See docs/deliver/tenants.md. Default: none.
-	//
-	// A tenant is noisy in a lane that is a second behind, if over 32 of its messages of one topic and type wait there.
-	// Up to 32 such backlogs get their own turns, and further ones share a turn. Each takes one of the outbox's
-	// controls, for up to ten minutes after its end. A shelved message past its deadline expires when its turn comes.
-	//
-	// A lane's retries and its backlogs take turns, so a quiet tenant's retry is about one Turn late, and sometimes several.
-	// Retries go in the order in which they are due, so an import whose messages fail delays other tenants' retries.
-	// After an outage or timeouts, it rests for up to BreakerMax instead. A key's later messages are held, and follow
-	// their first before any shelf. So an import with very long keys delays other imports, and one with few keys
-	// counts as late, because none of it stays shelved.
-	//
-	// Tenants share the circuit breaker of their topic or type. No control selects a header. During a pause or a
-	// rate limit, quiet tenants' messages are shelved too.
 	Tenant string
 	// Observer receives the relay's events. Default: none.
 	Observer Observer

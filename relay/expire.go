@@ -11,6 +11,13 @@ import (
 )
 
 // This file keeps messages from being tried after their deadline.
+//
+// A message expires only when a relay could try it, and up to one round trip to the database early. So a paused
+// message expires at the resume, and a dead letter at its requeue. A retry expires by its deadline or, during an
+// outage, at the circuit breaker's next attempt. A deadline that is past at the enqueue is valid, unless the message
+// has a delay.
+//
+// The header counts only if it is a time with a zone. A replayed message loses the header, and never expires.
 
 func mayExpire(it *window.Item) bool {
 	return frozen.MayExpire(it.Row.Replay, it.Row.Revision, it.Row.Key.Valid)

@@ -72,7 +72,7 @@ func (p *poller) scheduleNext() {
 	p.interval = min(2*p.interval, p.cfg.PollMax)
 }
 
-// slowDown spaces out the polls of a relay that has enough to do.
+// slowDown spaces out the polls of a relay whose workers all have enough to do.
 func (p *poller) slowDown() { p.notBefore = p.last.Add(min(p.cfg.PollMax, maxShortWait)) }
 
 // recent reports whether the last poll is so recent that wake-ups, or a read of all lanes, may replace the next.

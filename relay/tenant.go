@@ -11,6 +11,20 @@ import (
 // This file lets quiet tenants pass noisy ones. A tenant is no class: it has no limits, breaker or batches of
 // its own. Its backlog moves to a shelf, out of the way of new messages. backlog.go brings it back.
 //
+// A tenant is noisy in a lane that is a second behind, if over 32 of its messages of one topic and type wait there. Up
+// to 32 such backlogs get their own shelves and turns, and further ones share a shelf. Each shelf takes one of the
+// outbox's controls, for up to ten minutes after its backlog ends. No operator's control selects a header, so a pause
+// or a rate limit shelves quiet tenants' messages too. A shelved message past its deadline expires when its turn
+// comes.
+//
+// A lane's retries and its backlogs take turns, so a quiet tenant's retry is about one Config.Turn late, and sometimes
+// several. Retries go in the order in which they are due, so an import whose messages fail delays other tenants'
+// retries. After an outage or timeouts, the import's backlog rests for up to Config.BreakerMax instead.
+//
+// Only a key's first message is shelved. The later ones are in the state held, and follow it before any shelf gets a
+// turn. So an import with many messages per key delays other imports. One with few keys counts as late, because none
+// of it stays shelved.
+//
 // Parking the backlog as retries would starve quiet tenants' retries. Shelves do not replace setting a type
 // aside (aside.go), which needs no setting, weighs time, and keeps its backlog under the receiver's
 // MaxBacklog.

@@ -161,10 +161,9 @@ type Config struct {
 	// names all. Default: only traceparent and tracestate.
 	PlainHeaders []string
 	// Base64Keys names the topics whose records have binary keys, by the message's topic or by Kafka's; "*" names all.
-	// There a message's key must be in standard base64, or it fails permanently. That means with padding, and without
-	// the line breaks that some databases' base64 functions add. The decoded bytes are the record's
-	// key, and choose its partition. A schema registry puts the schema's id into those bytes, so a new key
-	// schema makes new keys. Default: none.
+	// There a message's key must be standard base64, with padding and without line breaks, or the message fails
+	// permanently. The decoded bytes are the record's key, so a new key schema in a schema registry makes new keys.
+	// Default: none.
 	Base64Keys []string
 	// Partitioner chooses a key's partition. Changing it moves keys to other partitions.
 	// Default: [Murmur2].

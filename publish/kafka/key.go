@@ -13,7 +13,8 @@ import (
 var errNotBase64 = errors.New("its key is not standard base64, with padding and without line breaks: " +
 	"enqueue it with such a key, or leave the topic out of base64_keys (Config.Base64Keys)")
 
-// recordKey returns the key of m's record in a Kafka topic.
+// recordKey returns the key of m's record in a Kafka topic, which also chooses its partition. A schema registry puts
+// the schema's id into a binary key. Some databases' base64 functions add line breaks, which it refuses.
 func (p *Publisher) recordKey(m *relay.Message, topic string) (string, error) {
 	if !event.Listed(p.cfg.Base64Keys, m.Topic, topic) {
 		return m.Key, nil

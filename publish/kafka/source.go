@@ -23,18 +23,17 @@ type SourceConfig struct {
 	Topics []string
 	// Group names the consumer group. Default: the consumer's name.
 	Group string
-	// Base64Keys names those of Topics whose records have binary keys; "*" names all. The receiver gets
-	// these keys in standard base64, as a producer writes them for [Config.Base64Keys]. Default: none.
-	//
-	// Above 384 bytes, or with receive.Config.KeyHeader, a handler finds the key in the header originkey instead.
-	// A message from an outbox keeps the key that it was enqueued with.
-	//
-	// In other topics, a key that is not text is percent-encoded. The two encodings count as different
-	// keys, so let the consumer finish its backlog before you add or remove a topic here.
+	// Base64Keys names those of Topics whose records have binary keys; "*" names all. The receiver gets these keys in
+	// standard base64, as a producer writes them for [Config.Base64Keys]. Let the consumer finish its backlog before
+	// you add or remove a topic, because that changes its keys. Default: none.
 	Base64Keys []string
 }
 
 // Source is a [receive.Source] that reads Kafka topics as a member of a consumer group.
+//
+// In a topic that SourceConfig.Base64Keys does not name, a key that is not text is percent-encoded. If a binary key
+// has over 384 bytes, or with receive.Config.KeyHeader, a handler finds its base64 in the header originkey. A message
+// from an outbox keeps the key that it was enqueued with.
 type Source struct {
 	appliesSettings
 	cfg     SourceConfig
@@ -106,7 +105,7 @@ func (s *Source) String() string {
 	return text
 }
 
-// StartingAt implements [receive.Starter].
+// StartingAt implements [receive.Starter]. It compares t with each record's timestamp.
 func (s *Source) StartingAt(t time.Time) receive.Source {
 	later := s.with(passthrough.Settings{Start: t})
 	later.commits = new(commitHealth)

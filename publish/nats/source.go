@@ -111,7 +111,7 @@ func (s *Source) String() string {
 	return strings.Join(words, " ")
 }
 
-// StartingAt implements [receive.Starter].
+// StartingAt implements [receive.Starter]. It compares t with the time when the server stored each message.
 func (s *Source) StartingAt(t time.Time) receive.Source {
 	return s.with(passthrough.Settings{Start: t})
 }

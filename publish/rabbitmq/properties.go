@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/publish/internal/event"
 )
 
-// directReplyTo is the pseudo-queue for replies to the sender's own channel.
+// directReplyTo is the pseudo-queue for replies to the sender's own channel. Such a reply would go to the relay.
 const directReplyTo = "amq.rabbitmq.reply-to"
 
 // properties holds the properties that headers can set. Each refuses bad values, which would make the server close the channel.

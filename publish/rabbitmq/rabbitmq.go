@@ -152,11 +152,9 @@ type Config struct {
 	// PlainHeaders names the message headers that are also sent under their own names. "*" selects all headers
 	// except those that begin with "x-". CC and BCC are never selected; traceparent and tracestate always are.
 	PlainHeaders []string
-	// Properties names the message headers that also set the property of the same name: correlation_id, reply_to, app_id,
-	// content_encoding, expiration or priority. A value that does not fit fails the message permanently. Default: none.
-	//
-	// An expiration is in milliseconds, up to 4294967295, and a priority is from 0 to 255. The others take 255 bytes.
-	// The reply_to must not be amq.rabbitmq.reply-to, because the reply would go to the relay.
+	// Properties names the message headers that also set the property of the same name: correlation_id, reply_to,
+	// app_id, content_encoding, expiration (in milliseconds) or priority. A value that does not fit fails the message
+	// permanently, with an error that gives the limit. Default: none.
 	Properties []string
 }
 

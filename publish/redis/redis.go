@@ -15,7 +15,8 @@
 //     and Sentinel may promote a different replica.
 //   - Before 8.6, Redis does not remove duplicates. A retry after a lost answer is stored
 //     twice; the consumer's inbox removes it by id. Later versions drop most duplicates; see
-//     Config.NoDeduplicate.
+//     Config.NoDeduplicate. By default a stream remembers about 6,000 messages for 100 seconds,
+//     and XCFGSET raises both limits.
 //   - When maxmemory is reached, a policy other than noeviction deletes whole
 //     streams to make room. Use noeviction: messages then wait in the outbox.
 //   - Config.MaxLen deletes the oldest entries whether or not they were read.
@@ -149,11 +150,9 @@ type Config struct {
 	// PlainHeaders names the message headers that also become fields of their own; "*"
 	// means all. A header that is an attribute, such as traceparent, is always a field.
 	PlainHeaders []string
-	// NoDeduplicate turns off XADD's IDMP option, which makes Redis 8.6 and later drop recent
-	// duplicates. Setting Replicas also turns it off: when Redis 8.6 drops a duplicate, WAIT does not
-	// wait until the original is replicated. Default: IDMP is used if the server accepts it.
-	//
-	// By default a stream remembers about 6,000 messages for 100 seconds; XCFGSET raises both limits.
+	// NoDeduplicate turns off XADD's IDMP option, which makes Redis 8.6 and later drop recent duplicates. Setting
+	// Replicas also turns it off: when Redis 8.6 drops a duplicate, WAIT does not wait until the original is
+	// replicated. Default: IDMP is used if the server accepts it.
 	NoDeduplicate bool
 }
 

@@ -108,7 +108,7 @@ func (s *Source) String() string {
 	return text
 }
 
-// StartingAt implements [receive.Starter].
+// StartingAt implements [receive.Starter]. It compares t with the time when the server stored each entry.
 func (s *Source) StartingAt(t time.Time) receive.Source {
 	return s.with(passthrough.Settings{Start: t})
 }

@@ -25,12 +25,9 @@ type SourceConfig struct {
 	Account string
 	// Queue is the queue's exact name, such as "billing.fifo". It is required.
 	Queue string
-	// Unwrap lists the ARNs of SNS topics whose subscriptions lack raw message delivery. The source takes their
-	// messages out of SNS's envelope, and does not check its signature. Default: every body is the message itself.
-	//
-	// An unwrapped plain message gets SNS's topic and id. For a topic that is not listed, the source warns, and the whole
-	// envelope is the message. Without receive.Config.Plain, that makes a dead letter, which a requeue does
-	// not unwrap. List the topic, discard those dead letters, and have the producer replay them.
+	// Unwrap lists the ARNs of SNS topics whose subscriptions lack raw message delivery. The [Source] takes their
+	// messages out of SNS's envelope, and does not check its signature. For any other topic it warns, and the whole
+	// envelope is the message. Default: none.
 	Unwrap []string
 	// Visibility is how long SQS hides a message after the last sign of life from the instance that has it. A crash holds up
 	// that message's key for so long. It replaces the queue's setting, and is in whole seconds. Default: 30s.
@@ -61,6 +58,10 @@ func (c *SourceConfig) check() error {
 }
 
 // Source receives from an SQS queue. It is a [receive.Source].
+//
+// A plain message that it unwraps gets SNS's topic and id; see SourceConfig.Unwrap. An envelope that it does not
+// unwrap becomes a dead letter, unless receive.Config.Plain is set, and a requeue does not unwrap it. List the topic,
+// discard those dead letters, and have the producer replay them.
 type Source struct {
 	appliesSettings
 	cfg       SourceConfig

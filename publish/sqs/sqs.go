@@ -7,6 +7,10 @@
 // breaks, is in data_base64. The trace context and Config.PlainHeaders are also message attributes. [Decode] restores the message.
 // For consumers that expect only the payload, set Config.PlainBody.
 //
+// AWS takes only text: UTF-8 without U+FFFE, U+FFFF, or a character below the space other than tab, CR and LF. A
+// header becomes no attribute if its value is empty or not text, or if its name has anything but letters, digits, "_",
+// "-" and single dots. The trace context, ce_type and content-type are left out if there would be over ten attributes.
+//
 // A message fails permanently if the event and its attributes exceed 1 MiB or the queue's MaximumMessageSize, or if
 // AWS or a proxy refuses the size of its request (HTTP 413).
 //
@@ -67,15 +71,13 @@ type Config struct {
 	Standard bool
 	// MissingGrace is how long a queue may be missing. A negative value refuses its messages at once. Default: no limit.
 	MissingGrace time.Duration
-	// PlainHeaders names the message headers that also become message attributes; "*" means all.
-	// A message with more than ten of them fails permanently, or with more than nine if it has a plain body.
-	// The trace context, ce_type and content-type are left out if the room is needed. So is a header whose value
-	// is empty, or whose name has anything but letters, digits, "_", "-" and single dots.
+	// PlainHeaders names the message headers that also become message attributes; "*" means all. A message with more
+	// than ten of them fails permanently, or with more than nine if it has a plain body. A header that AWS would
+	// refuse is left out; see the package comment. Default: only the trace context.
 	PlainHeaders []string
-	// PlainBody names the topics whose body is only the payload, by the message's topic or the queue's name; "*" means all.
-	// The attributes ce_id, ce_type and content-type go with it. A payload that is empty or not text fails permanently.
-	// Text is UTF-8 without U+FFFE, U+FFFF, or a character below the space other than tab, CR and LF.
-	// Default: every body is a CloudEvent.
+	// PlainBody names the topics whose body is only the payload, by the message's topic or the queue's name; "*" means
+	// all. The attributes ce_id, ce_type and content-type go with it. A payload that is empty or not text fails
+	// permanently. Default: every body is a CloudEvent.
 	PlainBody []string
 	// Logger gets a warning if two names lead to one queue. Default: [slog.Default].
 	Logger *slog.Logger

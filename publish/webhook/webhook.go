@@ -13,6 +13,11 @@
 // Those attributes tell much about the sender: sequence, for example, counts the messages of all
 // topics. For endpoints outside your organization, set Config.Minimal.
 //
+// With Config.Minimal, the attribute source is always Config.Source, never the relay's. The id is still the message's
+// own, so that you can find a message that a customer asks about; a generated id holds a time and random bits.
+// webhook-id is that id even for a replay, so an endpoint drops a replay that it has seen. The order of each key,
+// Config.Header, Config.Credentials and the signature still apply.
+//
 // Structured mode may remove white space between the tokens of a JSON payload. Binary mode may
 // exceed the 8 KiB of headers that many servers allow.
 //
@@ -127,17 +132,10 @@ type Config struct {
 	Source string
 	// Mode is how an event is put into a request. Default: [Structured].
 	Mode Mode
-	// Minimal sends only what an endpoint outside your organization needs: the payload, the attributes specversion, id,
-	// source, type, time and datacontenttype, and in binary mode nodata. The topic, the key, the message's headers, its
-	// trace context and all counters stay private, so PlainHeaders must be empty. The source is always the one
-	// in this Config, never the relay's. Header, Credentials and the signature still apply.
-	//
-	// The id is the message's own, so that you can find a message that a customer asks about. A generated id holds
-	// a time and random bits. webhook-id is that id even for a replay, so an endpoint drops a replay that it has seen.
-	//
-	// The relay still sends each key's messages in order. But a [Source] gets no key, so its consumer handles them in
-	// any order. It also derives another id from source and id, so it may handle a message twice that arrives
-	// both with and without Minimal. Default: false.
+	// Minimal sends only what an endpoint outside your organization needs: the payload, and the event's id, source,
+	// type, time and content type. The topic, the key, the message's headers and all counters stay private, so
+	// PlainHeaders must be empty. A [Source] gets no key, so its consumer handles the messages in any order.
+	// Default: false.
 	Minimal bool
 	// Secrets sign every request. Each adds a signature, so secrets can be rotated. An HMAC
 	// secret is whsec_ and the base64 of 24 to 64 bytes. An ed25519 key is whsk_ and the base64
