@@ -34,11 +34,15 @@ package conformance
 
 // Where to change what:
 //
-//	scenario.go                 the list of scenarios; add a new one here
-//	promise_*.go                the scenarios, by promise and area
-//	guarantee.go                which scenarios prove which guarantee
-//	omission.go                 whether what was left out weakens a verdict
-//	summary.go                  what is no gap for a user of the command
-//	model.go                    what the suite expects of a repair
-//	watch.go                    whether a scenario is slow or broken
-//	internal/harness/delivery/  what counts as lost, repeated or out of order
+//	scenario.go                  the list of scenarios; add a new one here
+//	promise_*.go                 the scenarios, by promise and area
+//	run.go, check.go, target.go  Run, Check and the server under test
+//	trial.go                     one run of a scenario, with its helpers in the other files
+//	broker*.go, child*.go        the fake broker, and relays in their own processes
+//	history.go, verify.go        what was written and published, and the comparison
+//	guarantee.go                 which scenarios prove which guarantee
+//	omission.go                  whether what was left out weakens a verdict
+//	summary.go                   what is no gap for a user of the command
+//	drill*.go, model*.go         random repairs, and what the suite expects of each
+//	watch.go                     whether a scenario is slow or broken
+//	internal/harness/delivery/   what counts as lost, repeated or out of order

@@ -25,13 +25,13 @@
 //   - the payload does not decode, and the codec's error has no mark, or
 //   - the handler fails after its transaction was committed.
 //
-// A dead message holds its key until an operator requeues or discards it.
+// A dead message blocks its key until an operator requeues or discards it.
 //
 // A handler's context ends after 10 seconds, and that counts as an attempt. [Settings] changes both limits. An error marked
 // by [Unavailable] or [RetryLater] costs no attempt. Nor does a database that fails before the handler starts. Each type
 // has its own limit of handlers, so a failing one delays no other. Nor does a slow one, until its backlog reaches Receive.MaxBacklog.
 //
-// A handler that ignores the end of its context no longer counts toward Concurrency. While three runs for a message
+// A handler that ignores the end of its context stops counting toward Concurrency. While three runs for a message
 // hang, further attempts fail without a run.
 //
 // A message whose type has no handler waits an hour for a deploy, and is then dead; see Config.UnknownWait.
@@ -81,14 +81,17 @@ package consumer
 //
 //   - open.go prepares the tables, and ready.go says whether handlers can run. advice.go fits an outbox's remedies to Open.
 //   - run.go runs the receiver and the relay, and concurrency.go says how many calls that relay gets.
+//   - empty.go ends a run with UntilEmpty, once broker.go and traffic.go say that the consumer has caught up.
 //   - handle.go registers handlers, and settings.go has their limits. unknown.go has the types without one.
-//   - share.go says whose transactions may be shared.
+//   - share.go says whose transactions may be shared. middleware.go wraps handlers, and errors.go marks their errors.
 //   - apply.go takes a relay's messages. transaction.go records them, and call.go calls the handler.
 //   - internal/handling/once/ retries that transaction, and resolves a commit without an answer.
 //   - withouttx.go calls a handler that has no transaction, and records its message afterwards.
-//   - internal/handling/trail/ has what a handler checks after a failover.
+//   - internal/handling/trail/ has what a handler checks after a failover, and lease.go ties that to the lane's lease.
+//   - revision.go handles a key's messages by revision. receipts.go deletes the receiver's records of handled messages.
 //   - early.go deals with a commit in the middle of a handler.
 //   - budget.go shares a pool among handlers, pace.go a single write lock, and conflict.go ends their deadlocks.
+//   - hidden.go reports a wrapper that hides the consumer from its relay. notes.go limits the log's repeats.
 
 import (
 	"cmp"

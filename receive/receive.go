@@ -1,11 +1,11 @@
 // Package receive stores incoming messages in the consumer's own database, once each and in order
 // per key.
 //
-// A [Receiver] writes to an outbox with its own prefix. An ordinary relay then passes the messages on,
+// A [Receiver] writes to an outbox with its own table prefix. An ordinary relay then passes the messages on,
 // with its retries, its order and its dead messages. Package consumer runs both and calls Go handlers;
 // use this package to run a receiver alone, or to write a [Source].
 //
-// Messages come from a source ([Receiver.Run]) or straight from a producer's relay, because
+// Messages come from a Source, which reads a broker ([Receiver.Run]), or straight from a producer's relay, because
 // a Receiver is also a [relay.Publisher].
 //
 // An outbox holds either outgoing or incoming messages, because a relay cannot tell them apart. If a producer writes to
@@ -23,9 +23,10 @@
 // # Decoding
 //
 // The receiver reads CloudEvents in binary and in JSON form, and with Config.Plain any other message too.
-// Another producer's event gets a UUID of its source and id. An event counts as from an outbox, and keeps its id, if it has
-// the attributes topic, sequence and a numeric lane. A plain message's topic is the broker's name for it. A key or
-// header that an outbox cannot hold is percent-encoded, and a long key ends in its hash. A body is never altered.
+// Another producer's event gets a UUID of its attributes source and id. An event counts as from an outbox, and keeps
+// its id, if it has the attributes topic, sequence and a numeric lane. A plain message's topic is the broker's name for
+// it. A key or header that an outbox cannot hold is percent-encoded, and a long key ends in its hash. A body is never
+// altered.
 //
 // Anything else is stored as it came, without a key, under the type "outbox.undecodable". The relay
 // makes it dead, with the reason. After a requeue, a running receiver decodes it again with its own settings.
@@ -36,7 +37,7 @@
 //
 // A message keeps the event's extensions and, unless the event is from an outbox, the broker's headers. The receiver adds these:
 //
-//   - origin, origintime: the event's source and time.
+//   - origin, origintime: the event's attributes source and time.
 //   - originid, originsubject, originpartitionkey, originsequence: those attributes of another producer's event, as
 //     they were sent. Any other attribute that an outbox's events use also gets the prefix "origin", repeated
 //     until the name is free.
@@ -74,18 +75,25 @@ package receive
 
 // Where to change what:
 //
-//	run.go, session.go   the loop around a source, and the sink that the source gets
-//	publish.go           messages that come straight from a relay
-//	decode.go, admit.go  how a delivery becomes a message that fits the outbox
-//	foreign.go           other producers' ids, keys and headers
-//	store.go, inbox.go   storing each message once
-//	room.go              the backlog's limit
-//	loop.go              a message that comes back
-//	mixed.go, origin.go  a producer on a consumer's outbox
-//	progress.go          when a failed source counts as healthy
-//	memory.go, past.go   where a vanished group resumes without a position
-//	witness.go           lost commits of a queue's messages
-//	as.go, wrap.go       what reaches a source through its wrappers
+//	source.go              what a Source implements
+//	run.go, session.go     the loop around a Source, and the sink that it gets
+//	start.go               the checks at the start, and where a new consumer begins
+//	publish.go             messages that come straight from a relay
+//	decode.go, admit.go    how a delivery becomes a message that fits the outbox
+//	foreign.go, fields.go  other producers' ids, keys, headers and bodies
+//	undecodable.go         keeping what does not decode, and decoding it after a requeue
+//	store.go, inbox.go     storing each message once
+//	encoder.go, intake.go  its rows, and an engine that writes the transaction itself
+//	room.go                the backlog's limit
+//	loop.go                a message that comes back
+//	mixed.go, origin.go    a producer on a consumer's outbox
+//	position.go            the positions that a Source keeps in the database
+//	memory.go, past.go     where a vanished group resumes without a position
+//	loss.go, witness.go    notices of losses, and lost commits of a queue's messages
+//	state.go, ready.go     the receiver's reports, and its readiness
+//	progress.go            when a failed Source counts as healthy
+//	maintain.go            the periodic tasks
+//	as.go, wrap.go         what reaches a Source through its wrappers
 
 import (
 	"cmp"

@@ -5,7 +5,7 @@
 // outbox. A lane has one owner at a time. No transaction is open and no row is locked
 // while a message is being published.
 //
-// A relay holds the lanes that have work. While it keeps up, it reads them with one statement
+// A relay leases the lanes that have work. While it keeps up, it reads them with one statement
 // and settles them with one transaction. It leaves lanes to other relays when it is overloaded or
 // cannot publish. A relay that loses a lease stops publishing and can change nothing in that lane.
 //
@@ -14,8 +14,8 @@
 // A [Publisher] reports for each message whether the broker has durably accepted it. A
 // failed message is retried with growing delays. After Config.MaxAttempts it is dead and
 // waits for an operator. A [Permanent] error makes it dead at once. [Unavailable], [Backpressure] and a
-// timeout cost no attempt, and delay the retries of the message's topic. Newer messages of a failed or slow
-// message's key wait. Other keys go on.
+// timeout cost no attempt, and delay the retries of the message's topic. A [Class] can make timeouts count, as a
+// handler's does. Newer messages of a failed or slow message's key wait. Other keys go on.
 //
 // Each topic, or each [Class] that the publisher names, has its own limit of calls, which falls when they fail.
 // A message that ends the process again and again is found by its lane's next owners, and ends up dead.
@@ -54,7 +54,7 @@ package relay
 //	internal/floors                   the seq at which a read may begin
 //	send.go                           which messages get the next call
 //	call.go, publish.go               one call of the publisher
-//	outcome.go                        retry, hold or dead
+//	outcome.go                        whether a message becomes retry, held or dead
 //	settle.go, settler.go             when and how outcomes are stored
 //
 // Failures:

@@ -16,6 +16,8 @@ package shop
 //   - expand.go decides which entry gets a tenant, and claim.go which member serves an outbox with several DSNs.
 //   - server.go serves the outboxes of one pool, and gate.go shares its connections among them.
 //   - member.go serves one outbox. sweep.go finds those that have work.
+//   - entry.go has an entry's settings, and tenant.go puts a schema's name into them.
+//   - upkeep.go checks, counts and purges. roster.go sends heartbeats, and sleep.go lets a database sleep.
 //   - reach.go deals with a lost node, and readonly.go with a server that only reads.
 
 import (

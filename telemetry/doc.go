@@ -1,4 +1,4 @@
-// Package telemetry instruments a relay, its tables, a consumer and an inbox with OpenTelemetry.
+// Package telemetry instruments a relay, its tables, a shop, a consumer and an inbox with OpenTelemetry.
 //
 //	t, err := telemetry.New(telemetry.Config{System: "kafka"})
 //	...
@@ -43,12 +43,17 @@
 //	outbox.messages                     messages in the tables, by state
 //	outbox.undelivered.age              age of the oldest message by topic and state: ready, retry
 //	outbox.oldest.age                   age of the oldest ready message or overdue retry
-//	outbox.blocked.keys                 keys that are held back
-//	outbox.lanes                        lanes by state: held, expired, free
+//	outbox.blocked.keys                 keys whose newer messages must wait
+//	outbox.lanes                        lanes by state: held (a relay owns it), expired, free
 //	outbox.pause.age                    age of each pause, by topic, type, destination and ends
 //	outbox.pace.rate                    rate of each pace, by topic, type and destination
 //	outbox.relays.unaware               relays that ignore pauses, paces and longest ages
 //	outbox.inbox.messages               inbox outcomes
+//
+// [WatchShop] adds these for each outbox:
+//
+//	outbox.relay.serving                1 while the shop serves it
+//	outbox.relay.asleep                 1 while its database may sleep
 //
 // Receivers and consumers add these, by messaging.consumer.group.name:
 //
@@ -66,7 +71,7 @@
 // The lag compares the clock of the producer's database with the consumer's own, and includes
 // requested delays. A consumer's relay counts a handled message as published.
 //
-// error.type has a small set of values; see [relay.ErrorKind]. Attributes never hold
+// error.type has a small set of values; see [relay.ErrorKind]. A metric's attributes never hold
 // keys, ids or error texts, and hold only the topics in Config.Topics and those of pauses and paces.
 //
 // outbox.undelivered.age leaves out the retries that wait only for a pause, a pace or their tenant's turn, as
@@ -79,8 +84,12 @@ package telemetry
 
 // Where to change what:
 //
+//	telemetry.go                 Config, and Inject
 //	observer.go                  a relay's counters and histograms
-//	tracing.go                   its spans
-//	tables.go                    the backlog's gauges
+//	tracing.go, children.go      its spans, and ChildSpansOnly
+//	tables.go, controls.go       the gauges of the backlog, and of pauses and paces
+//	consumer.go, receiver.go     a consumer's metrics and spans
+//	inbox.go                     an inbox that counts its outcomes
+//	shop.go, named.go            a shop's gauges, and the attribute that names each outbox
 //	deploy/prometheus/rules.yml  the alerts
 //	deploy/grafana/              the dashboard

@@ -50,9 +50,13 @@ package ui
 
 // Where to change what:
 //
+//	ui.go, auth.go          the settings, the routes and who may use them
 //	overview.go, sample.go  the first page, and the samples behind it
+//	chart.go                its charts
 //	pages.go, find.go       parked messages, one message, and the search by id or key
-//	history.go              the list of published messages
+//	reasons.go              the groups by reason
+//	history.go, outcome.go  the list of published messages, and what a done message is called
+//	controls.go             the list of pauses, paces and longest ages
 //	search.go, query.go     how a request becomes a filter
 //	act.go, pending.go      actions, and their confirmation
 //	notes.go                a confirmation's notes, and the links that go with them

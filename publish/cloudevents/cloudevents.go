@@ -1,4 +1,4 @@
-// Package cloudevents encodes messages as CloudEvents 1.0 in JSON, one event per line.
+// Package cloudevents encodes messages as CloudEvents 1.0 in JSON, one event per line, and decodes them.
 //
 // # Attributes
 //

@@ -127,9 +127,19 @@ package kafka
 
 // Where to change what:
 //
-//	source.go                receiving
-//	undecided.go             whether another program has moved the group
-//	publish/internal/track/  how the source moves its positions
+//	publish.go, client.go             sending a call's batches
+//	event.go, key.go, partition.go    a message's record, and its partition
+//	transaction.go                    each lane's transactional producer
+//	errors.go, ping.go, probe.go      what a refusal means, and checks of the brokers
+//	source.go, member.go, cursor.go   receiving: one stay in the group, and each partition's state
+//	store.go, commit.go, mark.go      storing records, and then committing the group's offset
+//	position.go                       a position's stored form
+//	survey.go, offsets.go, topics.go  what the brokers and the database say about the partitions
+//	place.go, plan.go, adopt.go       where a partition goes on
+//	undecided.go, stranger.go         whether another program or consumer has moved the group
+//	loss.go, epoch.go, verify.go      finding losses, and their reports
+//	look.go                           how many records wait
+//	publish/internal/track/           how a Source moves its positions
 
 import (
 	"cmp"

@@ -119,9 +119,17 @@ package nats
 
 // Where to change what:
 //
-//	source.go                receiving
-//	undecided.go             whether another program has moved the durable
-//	publish/internal/track/  how the source moves its positions
+//	publish.go, event.go             sending, and what a message holds
+//	errors.go, missing.go, probe.go  what a refusal means, and checks of the streams
+//	source.go, open.go, durable.go   receiving: finding or creating the durable
+//	reader.go, pull.go, delivery.go  pulling messages, and storing them in order
+//	scanner.go, stream.go            reading straight from the stream
+//	mark.go, look.go                 the position, and comparing the durable with it
+//	adopt.go, skip.go                the first position, and an operator's skip
+//	undecided.go                     whether another program has moved the durable
+//	loss.go, presence.go             finding losses, and their reports
+//	permission.go, subjects.go       missing permissions, and subjects that the stream lacks
+//	publish/internal/track/          how a Source moves its positions
 
 import (
 	"cmp"

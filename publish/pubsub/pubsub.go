@@ -29,6 +29,8 @@
 // A message's key is its ordering key. Pub/Sub keeps a key's order within one topic and one region, and only for
 // subscriptions that were created with message ordering. All relays of an outbox must therefore use the same region's endpoint.
 //
+// The publisher implements [relay.Orderer], so one call may hold several messages of a key.
+//
 // The empty key is sent as a hash, because Pub/Sub would take it for no key.
 //
 // # Throughput and cost

@@ -114,6 +114,18 @@
 // exchange. If a header has the same name, the property's name gets the prefix "amqp.".
 package rabbitmq
 
+// Where to change what:
+//
+//	dial.go, connection.go, credential.go  connecting, and renewing a token
+//	publish.go, wave.go, channel.go        sending, and waiting for confirms
+//	event.go, properties.go                what a message holds
+//	errors.go, probe.go                    what a refusal means, and checks of the broker
+//	source.go, consume.go, reader.go       receiving
+//	queue.go, settings.go                  which queues a Source accepts
+//	shared.go                              whether another program reads the queue
+//	frames.go, fields.go, delivery.go      decoding a message's headers and properties
+//	valve.go                               a Source's limit on memory
+
 import (
 	"cmp"
 	"fmt"

@@ -108,9 +108,17 @@ package redis
 
 // Where to change what:
 //
-//	source.go                receiving
-//	undecided.go             whether another program has moved the group
-//	publish/internal/track/  how the source moves its positions
+//	connect.go                      single servers, clusters and Sentinel
+//	publish.go, event.go            sending, and what an entry holds
+//	errors.go, probe.go             what a refusal means, and checks of the server
+//	source.go, reader.go, group.go  receiving: one reader for each stream, and its commands
+//	record.go, store.go             parsing entries, and storing them in order
+//	mark.go, id.go                  a position, and an entry's id
+//	view.go, extent.go, watch.go    what the server says about a stream and its group
+//	align.go, origin.go, adopt.go   where a reader goes on
+//	undecided.go                    whether another program has moved the group
+//	loss.go                         finding losses, and their reports
+//	publish/internal/track/         how a Source moves its positions
 
 import (
 	"cmp"

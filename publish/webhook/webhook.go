@@ -86,16 +86,17 @@ package webhook
 
 // Where to change what:
 //
-//	publish.go  sending
-//	event.go    what a request holds
-//	minimal.go  the same, with Config.Minimal
-//	lookup.go   finding a topic's endpoint
-//	chooser.go  the same, for NewHosts
-//	answer.go   what an HTTP status means
-//	urls.go     what an answer does to later messages
-//	quota.go    when a host's URLs seem to share a quota
-//	queue.go    which request gets a host's next slot
-//	source.go   receiving
+//	publish.go, probe.go              sending, and checking an endpoint
+//	event.go, minimal.go              what a request holds, without and with Config.Minimal
+//	sign.go, keys.go, credentials.go  signatures and logins
+//	lookup.go, chooser.go             finding a topic's endpoint, for NewLookup and for NewHosts
+//	guard.go                          which addresses are allowed
+//	answer.go                         what an HTTP status means
+//	urls.go                           what an answer does to later messages
+//	quota.go                          when a host's URLs seem to share a quota
+//	gate.go, window.go                how many requests a host gets at a time
+//	queue.go, stall.go                which request gets a host's next slot
+//	source.go, delivery.go            receiving
 
 import (
 	"cmp"

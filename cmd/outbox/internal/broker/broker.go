@@ -1,4 +1,4 @@
-// Package broker turns the URL of --publish into a publisher, and that of --from into a source.
+// Package broker turns the URL of --publish into a publisher, and that of --from into a receive.Source.
 package broker
 
 import (
