@@ -10,6 +10,9 @@ import (
 
 var _ dialect.Auditor = (*store)(nil)
 
+const writeAuditSQL = `
+INSERT INTO {audit} (id, ended, who, action, selection, why, changed, failure) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`
+
 func (s *store) WriteAudit(ctx context.Context, db dialect.DB, e dialect.AuditEntry) error {
 	changed := sql.Null[int64]{V: e.Changed, Valid: e.Ended}
 	var failure []byte // NULL
@@ -21,6 +24,16 @@ func (s *store) WriteAudit(ctx context.Context, db dialect.DB, e dialect.AuditEn
 			[]byte(e.Who), []byte(e.Action), []byte(e.Selection), []byte(e.Why), changed, failure)
 	})
 }
+
+const auditSQL = `
+-- Lists actions, newest first, each with its result.
+SELECT b.pos, b.id, b.who, b.action, b.selection, b.why, TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, b.written_at),
+    TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, e.written_at), COALESCE(e.changed, 0), COALESCE(e.failure, '')
+FROM {audit} AS b FORCE INDEX (PRIMARY)
+LEFT JOIN {audit} AS e FORCE INDEX ({name:audit_id}) ON e.id = b.id AND e.ended = 1
+WHERE b.pos < ? AND b.ended = 0
+ORDER BY b.pos DESC
+LIMIT ?`
 
 func (s *store) Audit(ctx context.Context, db dialect.DB, before int64, limit int) ([]dialect.Audited, error) {
 	return sqlstore.List(ctx, db, read, sqlstore.AuditColumns, s.sql.audit, before, limit)

@@ -20,10 +20,24 @@ func (s *store) Clock(ctx context.Context, db dialect.DB) (now time.Time, err er
 	return now, err
 }
 
+// An entry's number changes with every write, so clientFoundRows has no effect.
+
+const entriesSQL = `
+SELECT kind, name, number, value FROM {control} WHERE kind = ?`
+
 func (s *store) Entries(ctx context.Context, db dialect.DB, kind string) ([]dialect.Entry, error) {
 	list, err := sqlstore.List(ctx, db, read, sqlstore.EntryColumns, s.sql.entries, []byte(kind))
 	return list, deniedAsMissing(err)
 }
+
+const insertEntrySQL = `
+INSERT INTO {control} (kind, name, number, value) VALUES (?, ?, ?, ?)`
+
+const changeEntrySQL = `
+UPDATE {control} SET number = ?, value = ? WHERE kind = ? AND name = ? AND number = ?`
+
+const deleteEntrySQL = `
+DELETE FROM {control} WHERE kind = ? AND name = ? AND number = ?`
 
 // Swap counts a deadlock as a lost race. That is how sessions that insert the same entry may end, and how
 // a cluster refuses the later of two writes.
@@ -46,6 +60,14 @@ func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.En
 	}
 	return ok, deniedAsMissing(err)
 }
+
+const swapAllSQL = `
+-- Locks in the order of the list. Every row that it finds changes, so clientFoundRows does not alter the count.
+UPDATE JSON_TABLE(?, '$[*]' COLUMNS (
+    name VARCHAR(256) PATH '$[0]', old_number BIGINT PATH '$[1]', number BIGINT PATH '$[2]', value VARCHAR(4000) PATH '$[3]')) AS n
+STRAIGHT_JOIN {control} AS c FORCE INDEX (PRIMARY) ON c.kind = ? AND c.name = UNHEX(n.name)
+SET c.number = n.number, c.value = UNHEX(n.value)
+WHERE c.number = n.old_number`
 
 // SwapAll implements [dialect.Keeper].
 func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) (bool, error) {
@@ -77,6 +99,20 @@ func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from i
 	return sqlstore.List(ctx, db, read, sqlstore.ShelfColumns, s.shelves(from), []byte(owner))
 }
 
+// firstShelvedSQL finds a lane's first row at or after a shelf. It is a format for [store.eachLane].
+const firstShelvedSQL = `(SELECT p.lane, p.available_at FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+    WHERE p.lane = %d AND p.state = 'retry' AND p.available_at >= ` + firstShelf + ` + INTERVAL %d MICROSECOND AND ` + uncovered + `
+    ORDER BY p.available_at LIMIT 1)`
+
+// shelvesSQL is a format that takes firstShelvedSQL for each lane.
+const shelvesSQL = `
+SELECT l.lane, l.epoch, l.owner <> '', ` + freeSQL + `, TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, o.available_at)
+FROM (
+%s
+) AS o
+STRAIGHT_JOIN {lane} AS l ON l.lane = o.lane
+ORDER BY l.lane`
+
 // shelves returns the query for each lane's first row on a shelf or a later one.
 func (s *store) shelves(from int) string {
 	return s.name(fmt.Sprintf(shelvesSQL, s.eachLane(firstShelvedSQL, shelfOffset(from))))
@@ -86,6 +122,18 @@ func (s *store) shelves(from int) string {
 func shelfOffset(shelf int) int64 {
 	return dialect.ShelfStart(shelf).Sub(dialect.ShelfStart(0)).Microseconds()
 }
+
+// firstOfShelf selects the first rows of a shelf.
+const firstOfShelf = `
+FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+WHERE p.lane = ? AND p.state = 'retry' AND ` + uncovered + `
+  AND p.available_at >= ` + firstShelf + ` + INTERVAL ? MICROSECOND AND p.available_at < ` + firstShelf + ` + INTERVAL ? MICROSECOND
+ORDER BY p.available_at, p.pos
+LIMIT ?`
+
+const unshelveSQL = `
+-- Lists the first rows of a shelf after the fence. requeueWaiting then makes them due.
+SELECT p.pos` + firstOfShelf
 
 func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease, shelf, limit int) (moved int, ok bool, err error) {
 	var places []int64

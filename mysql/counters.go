@@ -30,6 +30,15 @@ type counter struct{ next, highest, parked int64 }
 func (c counter) behind() bool  { return c.highest > 0 && c.next <= c.highest }
 func (c counter) harmful() bool { return c.parked > 0 && c.next <= c.parked }
 
+const highestSeqSQL = `
+-- Samples the newest parked rows, the heads of blocked keys (the newest may all be
+-- scheduled and have no seq), and the newest done rows.
+SELECT COALESCE(MAX(n.seq), 0), COALESCE(MAX(n.parked), 0) FROM (
+    (SELECT seq, seq AS parked FROM {parked} FORCE INDEX (PRIMARY) ORDER BY pos DESC LIMIT ?)
+    UNION ALL (SELECT seq, seq FROM {parked} FORCE INDEX ({name:parked_blocked}) WHERE blocking = 1 LIMIT ?)
+    UNION ALL (SELECT seq, 0 FROM {done} FORCE INDEX (PRIMARY) ORDER BY done_at DESC, pos DESC LIMIT ?)
+) AS n`
+
 // counter samples up to parkedRows parked rows and the newest done rows. It finds
 // nothing for a user who may not read them.
 func (s *store) counter(ctx context.Context, tx *sql.Tx, parkedRows int64) (c counter, err error) {
@@ -59,6 +68,10 @@ func (s *store) definition(ctx context.Context, tx *sql.Tx) (create string, err 
 	return create, err
 }
 
+const renumberSQL = `
+-- Uses the index on seq. At READ COMMITTED, a table scan would skip uncommitted rows.
+UPDATE {ready} FORCE INDEX ({name:seq}) SET seq = seq + ? WHERE seq < ?`
+
 // raiseCounter repairs a counter that is behind. If parked messages have a higher seq than the counter, it renumbers
 // the ready messages to follow them, keeping their order.
 func (s *store) raiseCounter(ctx context.Context, tx *sql.Tx) error {
@@ -83,6 +96,10 @@ func (s *store) raiseCounter(ctx context.Context, tx *sql.Tx) error {
 	}
 	return sqlstore.Exec(ctx, tx, "COMMIT")
 }
+
+const raiseCounterSQL = `
+-- Always rolled back.
+INSERT INTO {ready} (lane, seq, id, topic, type) VALUES (0, ?, ?, 'counter', 'counter')`
 
 // skipTo raises the counter above seq by inserting a row and rolling it back. Unlike
 // ALTER TABLE, this does not block producers and cannot lower the counter.

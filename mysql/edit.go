@@ -9,6 +9,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+const editSQL = `
+-- By parked's primary key, under the lane row's lock.
+UPDATE {parked} SET headers = ?, payload = ? WHERE pos = ?`
+
 // Edit implements [optional.Builtin].
 func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
 	f := s.filters().Parked(e.Filter())

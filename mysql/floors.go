@@ -15,8 +15,55 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// InnoDB keeps deleted rows that an old snapshot can see, and checks the end of a range
+// only against live rows. So a scan that exhausts one lane continues over the deleted rows
+// of all later lanes. Queries therefore try the index on seq first: that is one pass for
+// all lanes, and almost free above a floor.
+
 // readyAboveRows is how many ready rows above a floor a query examines.
 const readyAboveRows = 250
+
+const lookSQL = `
+-- Polls in one round trip and locks nothing. The first part lists the lanes of the first ready
+-- rows above a floor. Grouping them would need a temporary table. The second lists the free
+-- lanes, whether a parked row is due, whether each has an owner, and when it was served.
+(SELECT 0, r.lane, 0, 0, 0, NULL ` + fromFirstReady + `)
+UNION ALL
+SELECT @@autocommit, l.lane, l.epoch, COALESCE(` + dueSQL + `, 0), l.owner <> '', TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, ` + servedSQL + `)
+FROM {lane} AS l
+WHERE ` + freeSQL
+
+const pollSQL = `
+-- Polls during a backlog and locks nothing. It reads each lane's newest ready row, because
+-- unpurged deleted rows lie at the old end.
+SELECT l.lane, l.epoch, COALESCE(` + dueSQL + `, 0), l.owner <> ''
+FROM {lane} AS l
+WHERE ` + freeSQL + `
+  AND (` + readySomeSQL + ` IS NOT NULL
+    OR ` + dueSQL + `)
+ORDER BY ` + servedSQL + `, l.lane
+LIMIT ?`
+
+// stampedLookSQL and stampedPollSQL add the stamp's row; see [sqlstore.Stamps.Stamped]. The servers
+// return the parts of a UNION ALL as they read them.
+const (
+	stampedLookSQL = lookSQL + `
+UNION ALL
+SELECT 0, -1, ` + stamp + `, 0, 0, NULL ` + fromRules
+	stampedPollSQL = `(` + pollSQL + `)
+UNION ALL
+SELECT -1, ` + stamp + `, 0, 0 ` + fromRules
+
+	// Without the cast, all epochs would be sent as decimals.
+	stamp     = `CAST(COALESCE(SUM(c.number), 0) AS SIGNED)`
+	fromRules = `FROM {control} AS c WHERE c.kind = '` + dialect.RuleKind + `'`
+)
+
+// firstReady selects the first ready rows above a floor, one range of the index on seq.
+const (
+	firstReady     = `SELECT r.lane, r.seq ` + fromFirstReady
+	fromFirstReady = `FROM {ready} AS r FORCE INDEX ({name:seq}) WHERE r.seq > ? ORDER BY r.seq LIMIT ?`
+)
 
 // PollAbove implements [dialect.Sweeper]. A poll outside a transaction costs one round trip
 // instead of five, but a proxy may route it to a replica that lags indefinitely. So
@@ -104,6 +151,19 @@ func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, look, owner 
 	return lanes, rows < readyAboveRows, autocommit, nil
 }
 
+const readyAboveSQL = `
+-- Reads the first ready rows above a floor from the index on seq.
+` + firstReady
+
+const newestSQL = `
+-- Shows the next seq. MySQL's information schema may be a day out of date.
+SHOW CREATE TABLE {ready}`
+
+const nodeSQL = `
+-- Returns whether the server interleaves its counters with those of other nodes, and its
+-- identity.
+SELECT @@GLOBAL.auto_increment_increment > 1, ` + identity
+
 // Horizon implements [dialect.Sweeper]. It does not set Sure, so only polls use its floors. A
 // message below a floor may be found late, but is read in order.
 //
@@ -159,6 +219,10 @@ func lowest(floors []int64) int64 {
 	}
 	return slices.Min(floors)
 }
+
+// oldestSQL finds a lane's oldest ready row above a floor. It uses the primary key, because an insert writes that index
+// first. Lane and floor are literals, because [store.eachLane] joins one copy per lane.
+const oldestSQL = `(SELECT r.seq FROM {ready} AS r FORCE INDEX (PRIMARY) WHERE r.lane = %d AND r.seq > %d ORDER BY r.seq LIMIT 1)`
 
 // oldest returns the query for the oldest ready row above a floor.
 func (s *store) oldest(floor int64) string {

@@ -16,6 +16,11 @@ var (
 	_ optional.Glancer     = (*store)(nil)
 )
 
+const recordSQL = `
+-- Waits for any open transaction that inserted the same key. INSERT IGNORE would truncate
+-- long values.
+INSERT INTO {inbox} (consumer, message_id) VALUES (?, ?)`
+
 // Record inserts the message id for the consumer. A duplicate fails only the statement and
 // leaves the transaction usable.
 func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID string) (fresh bool, err error) {
@@ -30,6 +35,10 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	return sqlstore.RecordTogether(ctx, s, s.insertIDs, tx, consumer, ids)
 }
+
+// recordedOfSQL continues with a list of ids.
+const recordedOfSQL = `
+SELECT message_id FROM {inbox} FORCE INDEX (PRIMARY) WHERE consumer = ? AND message_id IN `
 
 // RecordedAll implements [optional.Builtin].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
@@ -49,6 +58,15 @@ func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids 
 	}
 	return !deleted, nil
 }
+
+const forgetOneSQL = `
+DELETE FROM {inbox} WHERE consumer = ? AND message_id = ?`
+
+const purgeInboxSQL = `
+-- Deletes the locked rows.
+DELETE i FROM JSON_TABLE(?, '$[*]' COLUMNS (consumer VARCHAR(1024) PATH '$[0]', message_id VARCHAR(4096) PATH '$[1]')) AS n
+STRAIGHT_JOIN {inbox} AS i FORCE INDEX (PRIMARY)
+   ON i.consumer = UNHEX(n.consumer) AND i.message_id = UNHEX(n.message_id)`
 
 // deleteIDs deletes records, and reports whether it found any. Most handlers delete one flag,
 // which is much cheaper without a list.
@@ -82,6 +100,9 @@ func (s *store) insertIDs(ctx context.Context, tx dialect.Tx, consumer string, i
 	return err == nil, err
 }
 
+const recordedSQL = `
+SELECT COUNT(*) FROM {inbox} WHERE consumer = ? AND message_id = ?`
+
 func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {
 	err = sqlstore.Row(ctx, db, read, []any{&recorded}, s.sql.recorded, []byte(consumer), []byte(messageID))
 	return recorded, err
@@ -106,6 +127,14 @@ func glance(ctx context.Context, db dialect.DB, query string, args ...any) int64
 	})
 	return n.V
 }
+
+const choosePurgeInboxSQL = `
+-- Locks the oldest inbox rows.
+SELECT i.consumer, i.message_id FROM {inbox} AS i FORCE INDEX ({name:inbox_recorded_at})
+WHERE i.recorded_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND
+ORDER BY i.recorded_at
+LIMIT ?
+FOR UPDATE SKIP LOCKED`
 
 func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
 	return sqlstore.ChooseAndChange(ctx, db, inTx, func(tx *sql.Tx) ([][2]string, error) {

@@ -127,6 +127,11 @@ func tooOld(version string) string {
 	return ""
 }
 
+const variablesSQL = `
+-- Reads server and session settings. Some servers lack some of them.
+SHOW VARIABLES WHERE variable_name IN ('sql_mode', 'read_only', 'super_read_only', 'transaction_read_only', 'tx_read_only',
+    'sql_safe_updates', 'innodb_read_only', 'innodb_flush_log_at_trx_commit', 'log_bin', 'binlog_format')`
+
 // inspectSession checks the server's and the session's settings.
 func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, server string, found *diagnose.Report) error {
 	variables, err := sqlstore.Query(ctx, tx, func(v *[2]string) []any { return []any{&v[0], &v[1]} }, variablesSQL)
@@ -163,6 +168,11 @@ func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, server string, f
 	}
 	return nil
 }
+
+const indexesSQL = `
+-- Lists the indexes of the outbox tables.
+SELECT DISTINCT table_name, index_name FROM information_schema.statistics
+WHERE table_schema = COALESCE(?, DATABASE()) AND table_name IN ` + eachTable
 
 // inspectTables checks the tables' storage engines and indexes.
 func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, found *diagnose.Report) error {
@@ -212,6 +222,12 @@ func (s *store) wrongEngine(placeholder, engine string) string {
 	return fmt.Sprintf("table %s uses %s, which lacks the transactions that the outbox needs, so a crash or a rollback can lose or invent messages: "+
 		"run ALTER TABLE %[1]s ENGINE=InnoDB", s.name(placeholder), engine)
 }
+
+const foreignKeysSQL = `
+SELECT DISTINCT constraint_name, table_name, referenced_table_name FROM information_schema.key_column_usage
+WHERE referenced_table_schema = COALESCE(?, DATABASE()) AND referenced_table_name IN ` + eachTable + `
+  AND table_schema = ?
+ORDER BY 2, 1`
 
 // foreignKeys warns of foreign keys to the outbox's tables. It searches the outbox's
 // database and the session's, because MariaDB opens every table that it searches. The

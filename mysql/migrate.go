@@ -52,6 +52,13 @@ func migrateError(err error, st standing) error {
 
 var errMigrating = errors.New("another process has been migrating")
 
+// migrateLock admits one migration per server. It belongs to the session, so it survives
+// DDL's implicit commits.
+const (
+	takeMigrateLockSQL = `SELECT GET_LOCK('outbox_migrate', ?)`
+	dropMigrateLockSQL = `DO RELEASE_LOCK('outbox_migrate')`
+)
+
 // lockMigration takes the lock for tx's session.
 func lockMigration(ctx context.Context, tx *sql.Tx, wait time.Duration) (free func(), err error) {
 	var locked sql.Null[bool]
@@ -118,6 +125,12 @@ func (s *store) plan(ctx context.Context, tx *sql.Tx, st standing) (diagnose.Wor
 	return work, err
 }
 
+const restoreMetaSQL = `
+INSERT INTO {meta} (version, lanes) VALUES (?, {lanes})`
+
+const restoreStepSQL = `
+UPDATE {meta} SET step = ? WHERE one = 1`
+
 // restoreMeta inserts and commits the row of the meta table.
 func (s *store) restoreMeta(ctx context.Context, tx *sql.Tx, m *diagnose.Meta) error {
 	err := sqlstore.Exec(ctx, tx, s.sql.restoreMeta, m.Serves)
@@ -129,6 +142,20 @@ func (s *store) restoreMeta(ctx context.Context, tx *sql.Tx, m *diagnose.Meta) e
 	}
 	return sqlstore.Exec(ctx, tx, "COMMIT")
 }
+
+const schemaExistsSQL = `
+SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = ?`
+
+const createSchemaSQL = `CREATE DATABASE IF NOT EXISTS {schema}`
+
+const restoreLanesSQL = `
+-- Joins two digits, because the servers stop a recursion after 1,000 rounds. Epochs start
+-- at the clock, so no earlier lease passes the fence.
+INSERT INTO {lane} (lane, epoch)
+WITH RECURSIVE digit (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM digit WHERE n < 31)
+SELECT a.n * 32 + b.n, TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, UTC_TIMESTAMP(6)) DIV 1000
+FROM digit AS a CROSS JOIN digit AS b
+WHERE a.n * 32 + b.n < {lanes} AND NOT EXISTS (SELECT 1 FROM {lane} AS l WHERE l.lane = a.n * 32 + b.n)`
 
 // prepare creates the named schema of a new outbox. In an existing one, it repairs the lanes, the id and the counter.
 func (s *store) prepare(ctx context.Context, tx *sql.Tx, found standing, work diagnose.Work) (err error) {

@@ -43,9 +43,12 @@
 // another producer has used the key since the snapshot began. Retry the transaction.
 package mysql
 
-// The engines share their file names; docs/internals/writing-an-engine.md lists them. Start with these:
+// Package dialect explains the protocol. The engines share their file names; docs/internals/writing-an-engine.md
+// lists them. Each statement stands beside the method that sends it. Start with these:
 //
-//   - queries.go holds the statements, and columns.go a message's columns.
+//   - producer.go enqueues, floors.go polls, and lease.go claims, fences and releases. read.go reads, and settle.go
+//     settles. round.go does both for several lanes.
+//   - statements.go has the rules that all statements follow, and renders them. columns.go lists a message's columns.
 //   - sql.go describes the SQL for the shared code that searches, repairs and moves.
 //   - schema/ holds the migrations, the routines for other languages and the roles' grants.
 //   - partition.go keeps the daily partitions of the done table.

@@ -68,6 +68,12 @@ func execPatiently(ctx context.Context, tx *sql.Tx, statements ...string) error 
 	return nil
 }
 
+const lastPosSQL = `
+SELECT COALESCE(MAX(pos), 0) FROM {parked}`
+
+const nthPosSQL = `
+SELECT pos FROM {parked} FORCE INDEX (PRIMARY) WHERE pos > ? ORDER BY pos LIMIT ?, 1`
+
 // inRanges runs an update of parked in small transactions, over the rows that exist now.
 func (s *store) inRanges(ctx context.Context, tx *sql.Tx, update string) error {
 	var last int64
@@ -90,6 +96,15 @@ func (s *store) inRanges(ctx context.Context, tx *sql.Tx, update string) error {
 
 // errTouched means that a user has added something to meta, which a copy would lack.
 var errTouched = errors.New("meta has been changed")
+
+// untouchedMetaSQL reports whether meta is as step 4 left it: nobody has added a column, an index,
+// a constraint, a trigger or a reference to it.
+const untouchedMetaSQL = `
+SELECT (SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = ? AND table_name = ?) = 5
+    AND (SELECT COUNT(*) FROM information_schema.statistics WHERE table_schema = ? AND table_name = ?) = 1
+    AND NOT EXISTS (SELECT 1 FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?)
+    AND NOT EXISTS (SELECT 1 FROM information_schema.referential_constraints WHERE unique_constraint_schema = ? AND referenced_table_name = ?)
+    AND NOT EXISTS (SELECT 1 FROM information_schema.table_constraints WHERE table_schema = ? AND table_name = ? AND constraint_name NOT IN ('PRIMARY', ?))`
 
 // swapMeta alters a copy of meta and then renames it, which needs the privilege DROP. The
 // copy keeps step at 4, so that an interrupted swap runs again.

@@ -47,6 +47,9 @@ func (s *store) PartitionDone(ctx context.Context, db dialect.DB) (did bool, err
 	return did, err
 }
 
+const tableExistsSQL = `
+SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ?`
+
 // partitionDone does not convert the table in place: EXCHANGE PARTITION misplaces concurrent rows, and PARTITION BY
 // blocks settles.
 func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err error) {
@@ -131,6 +134,19 @@ func (s *store) schema() sql.Null[string] {
 	return sql.Null[string]{V: s.tables.Schema, Valid: s.tables.Schema != ""}
 }
 
+const partitionsSQL = `
+-- Lists a table's range partitions in order, with their upper bounds. The last may be
+-- unbounded.
+SELECT partition_name, COALESCE(partition_description, ''),
+    CASE WHEN partition_description = 'MAXVALUE' THEN 0
+         ELSE CAST(TRIM(BOTH '''' FROM partition_description) AS DATETIME(6)) <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND END,
+    CASE WHEN partition_description = 'MAXVALUE' THEN 0
+         ELSE DATEDIFF(CAST(TRIM(BOTH '''' FROM partition_description) AS DATETIME(6)), UTC_DATE()) END
+FROM information_schema.partitions
+WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ? AND partition_method = 'RANGE COLUMNS'
+  AND REPLACE(partition_expression, CHAR(96), '') = 'done_at'
+ORDER BY partition_ordinal_position`
+
 // partitions returns done's partitions in order. It returns none if done is unpartitioned,
 // is partitioned differently, or has no catch-all.
 func (s *store) partitions(ctx context.Context, tx *sql.Tx, olderThan time.Duration) ([]partition, error) {
@@ -141,6 +157,10 @@ func (s *store) partitions(ctx context.Context, tx *sql.Tx, olderThan time.Durat
 	}
 	return list, nil
 }
+
+const dayNamesSQL = `
+-- Returns the partition name and upper bound for a day, counted from today.
+SELECT DATE_FORMAT(UTC_DATE() + INTERVAL ? DAY, 'p%Y%m%d'), DATE_FORMAT(UTC_DATE() + INTERVAL ? DAY + INTERVAL 1 DAY, '%Y-%m-%d')`
 
 // days returns the definitions of daily partitions for ALTER TABLE, up to daysAhead. from is the first day, relative to
 // today. The result may be empty.

@@ -26,6 +26,21 @@ const (
 // maxHeaders is the width of the column headers. Limits.Headers may exceed it.
 const maxHeaders = 1<<24 - 1
 
+// insertSQL and scheduleSQL are followed by one row of values per message. Rows get their
+// seq in list order.
+
+const insertSQL = `
+INSERT INTO {ready} (` + enqueued + `)
+VALUES `
+
+const insertRow = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+
+const scheduleSQL = `
+INSERT INTO {parked} (` + enqueued + `, available_at)
+VALUES `
+
+const scheduleRow = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND)`
+
 // Insert usually takes one statement for the ready messages and one for the delayed ones.
 //
 // It refuses a message too large for a packet with [mysql.ErrPktTooLarge], before sending
@@ -56,6 +71,25 @@ func (s *store) Insert(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 }
 
 var _ dialect.Canceler = (*store)(nil)
+
+// The statements of Cancel. They do not use the unique key of scheduled ids, whose columns depend on the
+// schema's version.
+
+const findScheduledSQL = `
+-- Locks nothing, except at SERIALIZABLE.
+SELECT pos FROM {parked} FORCE INDEX ({name:parked_id}) WHERE id = ? AND state = 'scheduled' LIMIT 1`
+
+const cancelAtSQL = `
+-- Locks one row and no gap.
+DELETE FROM {parked} WHERE pos = ? AND state = 'scheduled'`
+
+const tryScheduleSQL = `
+-- Fails if the id is scheduled. The same transaction deletes the row.
+INSERT INTO {parked} (lane, id, topic, type, available_at) VALUES (0, ?, 'cancel', 'cancel', ` + farAhead + `)`
+
+const cancelSQL = `
+-- At REPEATABLE READ, it also locks the gaps around the id.
+DELETE FROM {parked} WHERE id = ? AND state = 'scheduled'`
 
 // Cancel avoids a locking search for the id. At REPEATABLE READ that would lock a gap, and two transactions that
 // then enqueue into the same gap would deadlock. So Cancel finds the row in tx's snapshot and deletes it by its place.
@@ -119,6 +153,8 @@ func sizeOf(m *dialect.Message) int {
 	const numbers = 128 // id, lane, hash, revision, times and separators
 	return len(m.Payload) + len(m.Headers) + len(m.Topic) + len(m.Key.V) + len(m.Type) + len(m.ContentType) + numbers
 }
+
+const largestPacketSQL = `SELECT @@max_allowed_packet`
 
 // largestPacket returns the server's max_allowed_packet, or 0 if tx cannot read.
 func largestPacket(ctx context.Context, tx dialect.Tx) (int, error) {

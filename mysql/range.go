@@ -21,6 +21,23 @@ const rangeAge = time.Second
 // errNoRange ends a transaction whose rows cannot be settled as a range.
 var errNoRange = errors.New("the rows are no range")
 
+// These statements settle a range of a lane; see moveRange. None reads beyond the range's last row, because the next
+// row may be a producer's uncommitted one.
+
+const readyRange = `
+FROM {ready} AS r FORCE INDEX (PRIMARY)
+WHERE r.lane = ? AND r.seq BETWEEN ? AND ?
+ORDER BY r.seq
+LIMIT ?`
+
+var archiveRangeSQL = archiveReady + readyRange
+
+const deleteRangeSQL = `
+-- Leaves the last row, because the server locks the one that ends a range. If its statistics
+-- show an empty table, MySQL would scan and lock all of it. The hint makes that an error.
+DELETE /*+ SET_VAR(sql_safe_updates = 1) */ r FROM {ready} AS r FORCE INDEX (PRIMARY)
+WHERE r.lane = ? AND r.seq >= ? AND r.seq < ?`
+
 // moveRange settles published rows, sorted by seq, that are neighbors in their lane. One pass
 // over the primary key costs far less than a search for each row. It returns errNoRange if
 // a row is gone, or if another one lies between them, committed or not.
@@ -50,6 +67,11 @@ func (s *store) moveRange(ctx context.Context, tx *sql.Tx, lane int, rows []dial
 	}
 	return sqlstore.Exec(ctx, tx, s.sql.deleteOne, lane, last.Place, last.ID[:])
 }
+
+const lockRangeSQL = `
+-- Fails at a row that is not committed.
+SELECT r.seq, r.id` + readyRange + `
+FOR UPDATE NOWAIT`
 
 // lockRange locks the rows, and checks that their range holds nothing else.
 //

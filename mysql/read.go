@@ -14,6 +14,63 @@ import (
 // or inherit the application's isolation level and see uncommitted messages. A locking read would wait for every open
 // producer.
 
+// Messages are read in a packed form, because the driver allocates for every value except NULL and small numbers; see
+// unpack.go. Headers and payload are returned inline if they fit the row's share of the limit. Otherwise the row holds
+// only their size, and a second query fetches them. The reason is that the driver must read everything the server
+// starts to send.
+const (
+	// Common values are sent as NULL. The size column holds len(headers) + 2^24 * len(payload). Headers are shorter
+	// than 2^24 bytes.
+	packed = onReplica + `,
+    CASE WHEN ` + bodyFits + ` THEN NULL ELSE LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) * 16777216 END,
+    CASE WHEN ` + bodyFits + ` THEN NULLIF(m.headers, '{}') END, CASE WHEN ` + bodyFits + ` THEN m.payload END,
+    CONCAT(m.id, m.topic), m.{key}, m.key_hash, m.type, NULLIF(m.content_type, 'application/json'), COALESCE(m.revision, 0), m.replay,
+    TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, m.created_at)`
+	bodyFits = `LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ?`
+	// As text, read_only is a digit on MySQL and a word on MariaDB.
+	onReplica = `CONCAT(@@read_only) IN ('1', 'ON') OR @@innodb_read_only`
+)
+
+// keyBlocked reports whether a ready row's key is blocked. It reads one entry of parked_blocked.
+const keyBlocked = `(SELECT 1 FROM {parked} AS p FORCE INDEX ({name:parked_blocked})
+          WHERE p.blocking = 1 AND p.lane = m.lane AND p.key_hash = m.key_hash LIMIT 1) IS NOT NULL`
+
+const readyPacked = packed + `, TIMESTAMPDIFF(MICROSECOND, m.ready_at, UTC_TIMESTAMP(6))`
+
+// readyColumns selects a ready message. It looks the key up only if the lane has a blocked one.
+const readyColumns = `m.seq,
+    CASE WHEN (SELECT 1 FROM {parked} AS p FORCE INDEX ({name:parked_blocked})
+               WHERE p.blocking = 1 AND p.lane = ? LIMIT 1) IS NULL
+    THEN 0
+    ELSE ` + keyBlocked + `
+    END,
+    ` + readyPacked
+
+const readySQL = `
+-- Reads one range of ready's primary key.
+SELECT ` + readyColumns + `
+FROM {ready} AS m FORCE INDEX (PRIMARY)
+WHERE m.lane = ? AND m.seq > ?
+ORDER BY m.seq
+LIMIT ?`
+
+const readyFewSQL = `
+-- Reads one range of the index on seq, which also holds the lane.
+SELECT m.seq, ` + keyBlocked + `,
+    ` + readyPacked + `
+FROM {ready} AS m FORCE INDEX ({name:seq})
+WHERE m.lane = ? AND m.seq > ?
+ORDER BY m.seq
+LIMIT ?`
+
+// bodyList lists the rows whose headers and, optionally, payload are read separately.
+const bodyList = `JSON_TABLE(?, '$[*]' COLUMNS (place BIGINT PATH '$[0]', wanted INT PATH '$[1]')) AS n`
+
+const readyBodiesSQL = `
+SELECT n.place, r.headers, CASE WHEN n.wanted = 1 THEN r.payload END
+FROM ` + bodyList + `
+STRAIGHT_JOIN {ready} AS r FORCE INDEX (PRIMARY) ON r.lane = ? AND r.seq = n.place`
+
 // Ready reads a batch from one snapshot, usually with one statement. If few rows are ready
 // overall, it picks the lane's rows from the index on seq. Otherwise it reads a range of the
 // primary key, which scans other lanes' deleted rows only if the batch is short.
@@ -74,6 +131,10 @@ func floorHere(ctx context.Context, tx *sql.Tx, floor, server int64) (int64, err
 	return floor, nil
 }
 
+const readyCountSQL = `
+-- Counts the first ready rows above a floor.
+SELECT COUNT(*) FROM (` + firstReady + `) AS m`
+
 // fewReady reports whether all lanes together have few rows above a floor. It trusts a
 // recent count: a wrong answer costs only a scan of the index entries committed since.
 func (s *store) fewReady(ctx context.Context, tx *sql.Tx, floor int64) (bool, error) {
@@ -93,6 +154,20 @@ func (s *store) counted(rows int) {
 	s.few.set(rows < readyAboveRows)
 	s.many.set(rows >= readyAboveRows)
 }
+
+const readyExceptSQL = `
+-- Filters a window of ready's primary key, then fetches only the chosen rows.
+SELECT ` + readyColumns + `
+FROM (
+    SELECT w.seq FROM (
+        SELECT r.seq, r.key_hash FROM {ready} AS r FORCE INDEX (PRIMARY) WHERE r.lane = ? AND r.seq > ? ORDER BY r.seq LIMIT ?
+    ) AS w
+    WHERE w.seq > ?{filter}
+    ORDER BY w.seq
+    LIMIT ?
+) AS f
+STRAIGHT_JOIN {ready} AS m FORCE INDEX (PRIMARY) ON m.lane = ? AND m.seq = f.seq
+ORDER BY f.seq`
 
 // readExcept reads ready rows whose keys are not in limit.Except. The server copies every seq in the range that it may
 // search, so a lane with a backlog tries a small range first.
@@ -158,6 +233,37 @@ func dueFilter(limit dialect.Limit) *sqlstore.Where {
 
 func dueColumns(p *sqlstore.Due) []any { return []any{&p.Place, &p.Seq, &p.Key, &p.Followed, &p.Size} }
 
+const parkedBodiesSQL = `
+SELECT n.place, p.headers, CASE WHEN n.wanted = 1 THEN p.payload END
+FROM ` + bodyList + `
+STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.lane = ? AND p.pos = n.place`
+
+// headColumns describes a retry, and says whether its key has held rows.
+const headColumns = `p.pos, p.seq, p.key_hash,
+    (SELECT 1 FROM {parked} AS h FORCE INDEX ({name:parked_key})
+     WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 'held' LIMIT 1) IS NOT NULL,
+    LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)`
+
+const dueHeadsSQL = `
+-- Lists due retries, oldest first.
+SELECT ` + headColumns + `
+FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+WHERE p.lane = ? AND p.state = 'retry' AND p.available_at <= UTC_TIMESTAMP(6){filter}
+ORDER BY p.available_at, p.pos
+LIMIT ?`
+
+const readParkedSQL = `
+-- Returns rows in list order.
+SELECT COALESCE(m.seq, 0), 0,
+    ` + packed + `, TIMESTAMPDIFF(MICROSECOND, m.created_at, UTC_TIMESTAMP(6)), m.pos, m.attempts,
+    TIMESTAMPDIFF(MICROSECOND, m.available_at, UTC_TIMESTAMP(6)), m.reason
+FROM ` + posList + `
+STRAIGHT_JOIN {parked} AS m FORCE INDEX (PRIMARY) ON m.pos = n.pos
+ORDER BY n.nth`
+
+const shelfHeadsSQL = `
+SELECT ` + headColumns + firstOfShelf
+
 // Due reads heads and their held rows from one snapshot. Otherwise a concurrent discard
 // could promote the next row, and the result would miss it.
 func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) (rows []dialect.Row, err error) {
@@ -191,6 +297,21 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 	})
 	return rows, err
 }
+
+const dueBarrierSQL = `
+-- Lists the keys' blocking rows. A range of seq would pass the deleted rows of other keys.
+SELECT b.key_hash, b.seq
+FROM ` + keyList + `
+STRAIGHT_JOIN {parked} AS b FORCE INDEX ({name:parked_blocked})
+   ON b.blocking = 1 AND b.lane = ? AND b.key_hash = n.key_hash`
+
+const dueHeldSQL = `
+-- Lists a key's first held rows. UNION ALL joins one copy for each key.
+(SELECT p.pos, p.seq, p.key_hash, 0, LENGTH(p.headers) + COALESCE(LENGTH(p.payload), 0)
+ FROM {parked} AS p FORCE INDEX ({name:parked_key})
+ WHERE p.lane = ? AND p.key_hash = ? AND p.state = 'held'
+ ORDER BY p.seq
+ LIMIT ?)`
 
 // heldAfter is a [sqlstore.HeldReader].
 func (s *store) heldAfter(ctx context.Context, tx *sql.Tx, lane int, heads []sqlstore.Due, each int) ([]sqlstore.Due, error) {

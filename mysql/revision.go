@@ -13,6 +13,13 @@ import (
 
 var _ dialect.Reviser = (*store)(nil)
 
+// All statements in this file use the primary key. A statement whose row count matters changes every row
+// it matches, so clientFoundRows has no effect.
+
+// revisedRow is a row to insert after the key's revision was raised. Its revision is the
+// key's last one minus an offset.
+const revisedRow = `(?, ?, ?, ?, ?, ?, ?, ?, ?, (SELECT k.revision FROM {revision} AS k WHERE k.key_hash = ? AND k.{key} = ?) - ?, ?)`
+
 // Revise usually takes one statement to raise the revisions and one to insert. A run that specifies its first revision
 // takes one more, or two for a new key.
 func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Message, runs []dialect.Run) (*dialect.Refusal, error) {
@@ -36,6 +43,9 @@ func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 	}
 	return nil, s.send(ctx, tx, &b, s.sql.insert, s.sql.revised)
 }
+
+const giveBackSQL = `
+UPDATE {revision} SET revision = revision - ? WHERE key_hash = ? AND {key} = ?`
 
 // count raises the keys' revisions in the order of runs.
 func (s *store) count(ctx context.Context, tx dialect.Tx, runs []dialect.Run) (*dialect.Refusal, error) {
@@ -73,6 +83,18 @@ func (s *store) count(ctx context.Context, tx dialect.Tx, runs []dialect.Run) (*
 	return nil, nil
 }
 
+// nextRevisionSQL is followed by one nextRevisionRow per key.
+const nextRevisionSQL = `
+-- Waits for other producers of these keys. Locks rows in list order.
+INSERT INTO {revision} (key_hash, {key}, revision)
+VALUES `
+
+const (
+	nextRevisionRow = `(?, ?, ?)`
+	nextRevisionEnd = `
+ON DUPLICATE KEY UPDATE revision = revision + VALUES(revision)`
+)
+
 // next raises the keys' revisions unconditionally.
 func (s *store) next(ctx context.Context, tx dialect.Tx, runs []dialect.Run) error {
 	var args []any
@@ -82,6 +104,19 @@ func (s *store) next(ctx context.Context, tx dialect.Tx, runs []dialect.Run) err
 	_, err := tx.ExecContext(ctx, s.sql.nextRevision+nextRevisionRow+strings.Repeat(", "+nextRevisionRow, len(runs)-1)+nextRevisionEnd, args...)
 	return err
 }
+
+const beginRevisionSQL = `
+-- Creates and locks the key's row. If the row were missing, the next statement would lock
+-- a gap and block producers of other keys.
+INSERT INTO {revision} (key_hash, {key}, revision) VALUES (?, ?, 0)
+ON DUPLICATE KEY UPDATE revision = revision`
+
+const givenRevisionSQL = `
+UPDATE {revision} SET revision = revision + ? WHERE key_hash = ? AND {key} = ? AND revision = ? - 1`
+
+const lastRevisionSQL = `
+-- FOR UPDATE reads the latest row instead of the snapshot.
+SELECT revision FROM {revision} WHERE key_hash = ? AND {key} = ? FOR UPDATE`
 
 // given raises a key's revision if the run starts with the key's next revision.
 func (s *store) given(ctx context.Context, tx dialect.Tx, run *dialect.Run) (*dialect.Refusal, error) {
@@ -114,6 +149,19 @@ func (s *store) LastRevision(ctx context.Context, tx dialect.Tx, at dialect.Revi
 	return last.V, err
 }
 
+const beginProgressSQL = `
+-- Creates and locks the row, like beginRevision.
+INSERT INTO {progress} (consumer, key_hash, {key}, revision) VALUES (?, ?, ?, 0)
+ON DUPLICATE KEY UPDATE revision = revision`
+
+const advanceSQL = `
+-- Waits for other transactions with this consumer and key.
+UPDATE {progress} SET revision = revision + 1 WHERE consumer = ? AND key_hash = ? AND {key} = ? AND revision = ? - 1`
+
+const lastProgressSQL = `
+-- FOR UPDATE reads the latest row instead of the snapshot.
+SELECT revision FROM {progress} WHERE consumer = ? AND key_hash = ? AND {key} = ? FOR UPDATE`
+
 // Advance takes one statement, or two for the first revision of a key.
 func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at dialect.Revision) (int64, error) {
 	row := []any{[]byte(consumer), at.KeyHash, []byte(at.Key)}
@@ -137,10 +185,17 @@ func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at 
 	}
 }
 
+const progressSQL = `
+SELECT revision FROM {progress} WHERE consumer = ? AND key_hash = ? AND {key} = ?`
+
 func (s *store) Progress(ctx context.Context, db dialect.DB, consumer string, at dialect.Revision) (last int64, err error) {
 	err = sqlstore.Row(ctx, db, read, []any{&last}, s.sql.progress, []byte(consumer), at.KeyHash, []byte(at.Key))
 	return last, err
 }
+
+const setProgressSQL = `
+INSERT INTO {progress} (consumer, key_hash, {key}, revision) VALUES (?, ?, ?, ?)
+ON DUPLICATE KEY UPDATE revision = VALUES(revision)`
 
 func (s *store) SetProgress(ctx context.Context, tx dialect.Tx, consumer string, at dialect.Revision) error {
 	_, err := tx.ExecContext(ctx, s.sql.setProgress, []byte(consumer), at.KeyHash, []byte(at.Key), at.Number)

@@ -11,6 +11,18 @@ import (
 
 var _ dialect.Roster = (*store)(nil)
 
+// The roster has one row for each running relay.
+
+const announceSQL = `
+INSERT INTO {relay} (owner, seen_at, expires_at) VALUES (?, UTC_TIMESTAMP(6), UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND)
+ON DUPLICATE KEY UPDATE seen_at = UTC_TIMESTAMP(6), expires_at = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND`
+
+const expiredRelaysSQL = `
+SELECT owner FROM {relay} WHERE expires_at <= UTC_TIMESTAMP(6) FOR UPDATE SKIP LOCKED`
+
+const withdrawSQL = `
+DELETE FROM {relay} WHERE owner = ?`
+
 // Announce skips expired rows that are locked.
 func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl time.Duration) error {
 	err := upsert(ctx, db, func(tx *sql.Tx) error {
@@ -25,6 +37,10 @@ func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl t
 func (s *store) Withdraw(ctx context.Context, db dialect.DB, owner string) error {
 	return deniedAsMissing(write(ctx, db, func(tx *sql.Tx) error { return sqlstore.Exec(ctx, tx, s.sql.withdraw, []byte(owner)) }))
 }
+
+const relaysSQL = `
+SELECT owner, GREATEST(0, TIMESTAMPDIFF(MICROSECOND, seen_at, UTC_TIMESTAMP(6)))
+FROM {relay} WHERE expires_at > UTC_TIMESTAMP(6)`
 
 // Relays lists the rows that have not expired.
 func (s *store) Relays(ctx context.Context, db dialect.DB) (list []dialect.RelayState, err error) {

@@ -18,6 +18,17 @@ var _ dialect.Rounder = (*store)(nil)
 // maxSkipped is how many skipped rows fit listBytes.
 const maxSkipped = listBytes / len("X'0123456789abcdef0123456789abcdef92233720368547758079223372036854775807',")
 
+const readRoundSQL = `
+-- Reads a window of the index on seq, and fetches only the wanted rows. The others come as
+-- NULL, so that the caller can tell a full window. A floor of 0 saves planning a range.
+SELECT m.seq, ` + keyBlocked + `,
+    ` + readyPacked + `, m.lane
+FROM {ready} AS w FORCE INDEX ({name:seq})
+LEFT JOIN {ready} AS m FORCE INDEX (PRIMARY) ON m.lane = w.lane AND m.seq = IF(TRUE{filter}, w.seq, NULL)
+WHERE ? = 0 OR w.seq > ?
+ORDER BY w.seq
+LIMIT ?`
+
 // ReadRound reads a limited range of the index on seq, which covers all lanes. If it reaches the limit, any lane may
 // have more rows. A lane's result stops before the first row that is too large to return inline.
 func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (rows []dialect.Row, more []int, err error) {
@@ -142,6 +153,29 @@ func wanted(r dialect.Round) *sqlstore.Where {
 	}
 	return w
 }
+
+const fenceRoundSQL = `
+-- Locks the lane rows whose leases hold, and skips those that another session has locked.
+SELECT lane FROM {lane} FORCE INDEX (PRIMARY)
+WHERE TRUE{filter}
+FOR UPDATE SKIP LOCKED`
+
+// These statements run after the fence, in its transaction, and use the primary key.
+
+const renewRoundSQL = `
+UPDATE {lane} FORCE INDEX (PRIMARY)` + renewed + `
+WHERE TRUE{filter}`
+
+// roundRefs is readyRefs for several lanes.
+const roundRefs = `JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, lane INT PATH '$[0]', seq BIGINT PATH '$[1]')) AS n
+STRAIGHT_JOIN {ready} AS r FORCE INDEX (PRIMARY) ON r.lane = n.lane AND r.seq = n.seq AND r.id = ` + nthID
+
+var archiveRoundSQL = archiveReady + `
+FROM ` + roundRefs + `
+ORDER BY n.nth`
+
+const deleteRoundSQL = `
+DELETE r FROM ` + roundRefs
 
 // SettleRound takes the same few statements for any number of lanes.
 func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duration, archive bool, lanes []dialect.Delivered) (settled []int, err error) {

@@ -58,6 +58,10 @@ type standing struct {
 	denied error
 }
 
+const lanesSQL = `
+-- Counts the lane rows inside and outside the valid range.
+SELECT COALESCE(SUM(lane BETWEEN 0 AND ? - 1), 0), COALESCE(SUM(lane NOT BETWEEN 0 AND ? - 1), 0) FROM {lane}`
+
 // standing reads the state of the schema.
 func (s *store) standing(ctx context.Context, tx *sql.Tx) (st standing, err error) {
 	st.Facts = diagnose.New(s.tables.Lanes, s.name)
@@ -77,6 +81,8 @@ func (s *store) standing(ctx context.Context, tx *sql.Tx) (st standing, err erro
 	return st, err
 }
 
+const sessionSQL = `SELECT VERSION(), CURRENT_USER(), DATABASE(), @@lower_case_table_names`
+
 func (s *store) readSession(ctx context.Context, tx *sql.Tx, st *standing) error {
 	var current sql.Null[string]
 	var folds int
@@ -90,6 +96,14 @@ func (s *store) readSession(ctx context.Context, tx *sql.Tx, st *standing) error
 	}
 	return nil
 }
+
+// eachTable has a placeholder for each name in [sqlstore.TableNames].
+const eachTable = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+
+const tablesSQL = `
+-- Lists the outbox tables that exist.
+SELECT table_name, COALESCE(engine, '') FROM information_schema.tables
+WHERE table_schema = COALESCE(?, DATABASE()) AND table_name IN ` + eachTable
 
 // readTables reads the tables that the user can see.
 func (s *store) readTables(ctx context.Context, tx *sql.Tx, st *standing) error {
@@ -107,6 +121,11 @@ func (s *store) readTables(ctx context.Context, tx *sql.Tx, st *standing) error 
 	}
 	return err
 }
+
+const metaSQL = `
+-- If the table has no column step or outbox_id yet, the name resolves to the outer one.
+SELECT m.version, m.lanes, COALESCE((SELECT step FROM {meta} AS i LIMIT 1), 0), (SELECT outbox_id FROM {meta} AS i LIMIT 1)
+FROM (SELECT version, lanes, 0 AS step, '' AS outbox_id FROM {meta} LIMIT 1) AS m`
 
 func (s *store) readMeta(ctx context.Context, tx *sql.Tx, st *standing) error {
 	if !st.Has("{meta}") {
@@ -173,6 +192,12 @@ func (s *store) names() []any {
 
 var _ dialect.Identifier = (*store)(nil)
 
+// identity is a positive number for the server that runs a statement.
+const (
+	identity    = `1 + CRC32(CONCAT_WS(' ', @@server_id, @@hostname, @@port))`
+	identitySQL = `SELECT ` + identity
+)
+
 // identity returns the value of [dialect.Inspection.Identity].
 func (s *store) identity(st standing) string {
 	schema, prefix := st.schema, s.tables.Prefix
@@ -181,6 +206,9 @@ func (s *store) identity(st standing) string {
 	}
 	return sqlstore.Identity(hex.EncodeToString(st.id), schema, prefix)
 }
+
+const setIDSQL = `
+UPDATE {meta} SET outbox_id = ? WHERE one = 1`
 
 // SetID implements [dialect.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {

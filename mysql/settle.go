@@ -7,6 +7,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -23,6 +24,19 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 	}
 	return s.settle(ctx, db, lease, ttl, func(tx *sql.Tx) error { return s.move(ctx, tx, lease.Lane, t) })
 }
+
+// renewed is the SET clause that renews the lease in a settle. Like the relay, it counts the lease from before any lock
+// wait. It keeps a later expiry from a renewal that got the lock first. An expiry more than two leases ahead means that
+// the clock was set back, so it is replaced.
+const renewed = `
+SET lease_until = IF(lease_until BETWEEN UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND AND UTC_TIMESTAMP(6) + INTERVAL 2 * ? MICROSECOND,
+        lease_until, UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND),
+    served_at = UTC_TIMESTAMP(6)`
+
+const settleSQL = `
+-- Fences a settle and renews the lease.
+UPDATE {lane}` + renewed + `
+WHERE lane = ? AND owner = ? AND epoch = ?`
 
 // settle runs move in a transaction that passes the fence and renews the lease.
 func (s *store) settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, move func(*sql.Tx) error) (bool, error) {
@@ -49,6 +63,90 @@ func (s *store) settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 		return true, settleError(move(tx))
 	})
 }
+
+const deleteParkedSQL = `
+DELETE p FROM ` + parkedRefs + `
+WHERE p.lane = ?`
+
+// archiveReady begins each statement that archives ready rows.
+var archiveReady = `
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome)
+SELECT r.lane, r.seq, ` + contentOf(`r`) + `, 1, 'published'`
+
+var archiveReadySQL = archiveReady + `
+FROM ` + readyRefs + `
+ORDER BY n.nth`
+
+// archiveOneSQL and deleteOneSQL find one row by its full primary key, in half the time of
+// a one-element list.
+var archiveOneSQL = archiveReady + `
+FROM {ready} AS r
+WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
+
+var archiveParkedSQL = `
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+SELECT p.lane, p.seq, ` + contentOf(`p`) + `,
+    p.attempts + 1, 'published', p.reason
+FROM ` + parkedRefs + `
+WHERE p.lane = ?
+ORDER BY n.nth`
+
+var expireReadySQL = `
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+SELECT r.lane, r.seq, ` + contentOf(`r`) + `,
+    0, 'discarded', '` + dialect.ExpiredReason + `'
+FROM ` + readyRefs + `
+ORDER BY n.nth`
+
+var reasons = sqlstore.Reasons{
+	Literal:   func(s string) string { return `0x` + sqlstore.Hex(s) },
+	Concat:    `CONCAT(%s, %s)`,
+	Substring: `SUBSTRING(%s, %v, %v)`,
+}
+
+var expireParkedSQL = `
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+SELECT p.lane, p.seq, ` + contentOf(`p`) + `,
+    p.attempts, 'discarded',` + reasons.Expired(`p.reason`) + `
+FROM ` + parkedRefs + `
+WHERE p.lane = ?
+ORDER BY n.nth`
+
+// failSQL and holdSQL set the column scheduled explicitly. If parked has a BEFORE INSERT trigger, MySQL computes the
+// default before it has the row's values, and would mark every row as scheduled.
+var failSQL = `
+INSERT INTO {parked} (scheduled, lane, seq, ` + content + `,
+    attempts, reason, blocking, state, available_at)
+SELECT NULL, r.lane, r.seq, ` + contentOf(`r`) + `,
+    f.attempts, UNHEX(f.reason), f.blocking = 1 AND r.key_hash IS NOT NULL,
+    CASE WHEN f.dead = 1 THEN 'dead' ELSE 'retry' END,
+    CASE WHEN f.dead = 0 THEN UTC_TIMESTAMP(6) + INTERVAL f.delay MICROSECOND END
+FROM ` + failureList + `
+STRAIGHT_JOIN {ready} AS r FORCE INDEX (PRIMARY) ON r.lane = ? AND r.seq = f.place AND r.id = UNHEX(f.id)
+ORDER BY r.seq`
+
+const failParkedSQL = `
+UPDATE ` + failureList + `
+STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = f.place AND p.id = UNHEX(f.id)
+SET p.attempts = f.attempts, p.reason = UNHEX(f.reason), p.blocking = (f.blocking = 1 AND p.key_hash IS NOT NULL),
+    p.state = CASE WHEN f.dead = 1 THEN 'dead' ELSE 'retry' END, p.parked_at = UTC_TIMESTAMP(6),
+    p.available_at = CASE WHEN f.dead = 0 THEN UTC_TIMESTAMP(6) + INTERVAL f.delay MICROSECOND END
+WHERE p.lane = ?`
+
+var holdSQL = `
+INSERT INTO {parked} (scheduled, lane, seq, ` + content + `, state)
+SELECT NULL, r.lane, r.seq, ` + contentOf(`r`) + `, 'held'
+FROM ` + readyRefs + `
+ORDER BY r.seq`
+
+// before5 rewrites failSQL or holdSQL for a schema without the column scheduled.
+var before5 = strings.NewReplacer("(scheduled, ", "(", "SELECT NULL, ", "SELECT ").Replace
+
+const deleteReadySQL = `
+DELETE r FROM ` + readyRefs
+
+const deleteOneSQL = `
+DELETE FROM {ready} WHERE lane = ? AND seq = ? AND id = ?`
 
 // move applies a settlement to one lane.
 func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) error {
@@ -100,6 +198,16 @@ func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settle
 	return s.promote(ctx, tx, lane, keys)
 }
 
+const keysOfReadySQL = `
+SELECT DISTINCT r.key_hash
+FROM ` + readyRefs + `
+WHERE r.key_hash IS NOT NULL`
+
+const keysOfParkedSQL = `
+SELECT DISTINCT p.key_hash
+FROM ` + parkedRefs + `
+WHERE p.lane = ? AND p.key_hash IS NOT NULL`
+
 // keysOf returns the keys whose parked rows a settlement changes. It needs a query, because MySQL has no RETURNING.
 func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) (keys []int64, err error) {
 	for _, step := range []struct {
@@ -118,31 +226,6 @@ func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Sett
 		}
 	}
 	return keys, nil
-}
-
-// promote makes the first row of each key its head. The caller holds the lane row's lock.
-func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
-	slices.Sort(keys)
-	keys = slices.Compact(keys)
-	if err := execList(ctx, tx, s.sql.demote, keys, lane); err != nil {
-		return err
-	}
-	return s.promoteHeld(ctx, tx, lane, keys)
-}
-
-// promoteHeld is promote for keys that have no head to demote.
-func (s *store) promoteHeld(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
-	for part := range slices.Chunk(keys, maxRows) {
-		first, err := sqlstore.Query(ctx, tx, sqlstore.One[int64], s.sql.firstHeld, lane, sqlstore.JSON(part))
-		if err != nil {
-			return err
-		}
-		first = slices.DeleteFunc(first, func(pos int64) bool { return pos == 0 })
-		if err := execList(ctx, tx, s.sql.promote, first); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // execReady runs the statement one if list has a single ready row. Otherwise it runs the statement many on the rows, in

@@ -17,6 +17,43 @@ type due struct {
 
 func (d *due) columns() []any { return []any{&d.pos, sqlstore.ID(&d.id), &d.taken} }
 
+const leaseSQL = `
+-- Reports whether the lease is held. Locks nothing.
+SELECT COUNT(*) FROM {lane} WHERE lane = ? AND owner = ? AND epoch = ?`
+
+// Surface's statements run after the fence, except for dueScheduled.
+
+const dueScheduled = `
+SELECT p.pos, p.id, (SELECT 1 FROM {ready} AS r FORCE INDEX ({name:id}) WHERE r.id = p.id LIMIT 1) IS NOT NULL
+FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+WHERE p.lane = ? AND p.state = 'scheduled' AND p.available_at <= UTC_TIMESTAMP(6)`
+
+const dueScheduledSQL = `
+-- Lists due messages, and whether each id is already ready.` + dueScheduled + `
+ORDER BY p.available_at, p.pos
+LIMIT ?`
+
+// lockScheduledSQL locks by the primary key. A locking scan would also lock the row that ends its range. That may
+// be the next lane's first due row, and its relay would then move later rows before it.
+const lockScheduledSQL = `
+-- Like dueScheduled, but locks the rows against Cancel, and skips those that it has deleted.` + dueScheduled + `
+  AND (SELECT 1 FROM {parked} AS c FORCE INDEX (PRIMARY) WHERE c.pos = p.pos LIMIT 1 FOR UPDATE SKIP LOCKED) IS NOT NULL
+ORDER BY p.available_at, p.pos
+LIMIT ?`
+
+var surfaceSQL = `
+-- Assigns seqs in list order.
+INSERT INTO {ready} (lane, ` + content + `)
+SELECT p.lane, ` + contentOf(`p`) + `
+FROM ` + posList + `
+STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos
+ORDER BY n.nth`
+
+const surfacedTwiceSQL = `
+UPDATE ` + posList + `
+STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos
+SET p.state = 'dead', p.available_at = NULL, p.reason = ?`
+
 // Surface locks nothing unless a message is due. After the fence, it locks the due messages and moves them.
 //
 // If an open transaction has inserted the same id, the insert would wait for it with the
@@ -82,6 +119,12 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 	}
 	return moved, true, nil
 }
+
+const markScheduledSQL = `
+-- Follows a change of state. The unique key of scheduled ids depends on it.
+UPDATE ` + posList + `
+STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos
+SET p.scheduled = CASE WHEN p.state = 'scheduled' THEN 1 END`
 
 // markScheduled updates the column scheduled of rows that entered or left that state. Before
 // version 5 the server keeps a generated column instead.

@@ -12,6 +12,11 @@ import (
 // would then keep its lane from being settled or renewed.
 var _ dialect.Verifier = (*store)(nil)
 
+const verifySQL = `
+-- Selects 1 if the witness holds. The list of ids follows.
+SELECT (? = 0 OR EXISTS (SELECT 1 FROM {lane} WHERE lane = ? AND owner = ? AND epoch = ?)) AND COUNT(*) = ?
+FROM {inbox} FORCE INDEX (PRIMARY) WHERE consumer = ? AND message_id IN `
+
 // Verify implements [dialect.Verifier].
 func (s *store) Verify(ctx context.Context, tx dialect.Tx, w dialect.Witness) error {
 	args := []any{w.Lease.Epoch, w.Lease.Lane, []byte(w.Lease.Owner), w.Lease.Epoch, len(w.IDs), []byte(w.Consumer)}

@@ -10,10 +10,27 @@ import (
 
 var _ dialect.Auditor = (*store)(nil)
 
+const writeAuditSQL = `
+INSERT INTO {audit} (id, ended, who, action, selection, why, changed, failure) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`
+
 func (s *store) WriteAudit(ctx context.Context, db dialect.DB, e dialect.AuditEntry) error {
 	return s.exec(ctx, db, s.sql.writeAudit, e.ID[:], bit(e.Ended), raw(e.Who), raw(e.Action), raw(e.Selection), raw(e.Why),
 		sql.NullInt64{Int64: e.Changed, Valid: e.Ended}, raw(e.Failure))
 }
+
+// auditSQL scans the primary key backwards and finds each action's second row by audit_id.
+const auditSQL = `
+SELECT b.pos, b.id, b.who, b.action, b.selection, b.why, b.begun, {micros e.written_at - ` + epoch + `}, NVL(e.changed, 0), e.failure
+FROM (
+  SELECT c.pos, c.id, c.who, c.action, c.selection, c.why, c.begun FROM (
+    SELECT /*+ INDEX_DESC(a (pos)) */ a.pos, a.id, a.who, a.action, a.selection, a.why, {micros a.written_at - ` + epoch + `} AS begun
+    FROM {audit} a
+    WHERE a.pos < ? AND a.ended = 0
+    ORDER BY a.pos DESC
+  ) c
+  WHERE ROWNUM <= ?
+) b LEFT JOIN {audit} e ON e.id = b.id AND e.ended = 1
+ORDER BY b.pos DESC`
 
 func (s *store) Audit(ctx context.Context, db dialect.DB, before int64, limit int) ([]dialect.Audited, error) {
 	return sqlstore.List(ctx, db, read, func(a *dialect.Audited) []any {

@@ -23,6 +23,11 @@ func (s *store) Clock(ctx context.Context, db dialect.DB) (at time.Time, err err
 	return at, err
 }
 
+// The entries of pauses and paces are found by their primary key.
+
+const entriesSQL = `
+SELECT e.name, e."NUMBER", e.value FROM {control} e WHERE e.kind = ?`
+
 // Entries implements [dialect.Controller].
 func (s *store) Entries(ctx context.Context, db dialect.DB, kind string) (list []dialect.Entry, err error) {
 	columns := func(e *dialect.Entry) []any {
@@ -32,6 +37,23 @@ func (s *store) Entries(ctx context.Context, db dialect.DB, kind string) (list [
 	list, err = sqlstore.ListInPlace(ctx, db, read, s.placed, columns, func(own *store) string { return own.sql.entries }, raw(kind))
 	return list, ungranted(err)
 }
+
+// addEntrySQL fails if the entry exists (ORA-00001).
+const addEntrySQL = `
+INSERT INTO {control} ("NUMBER", value, kind, name) VALUES (?, ?, ?, ?)`
+
+// lockEntrySQL checks the number again after a wait, like fenceSQL.
+const lockEntrySQL = `
+SELECT e."NUMBER" FROM {control} e
+WHERE e.kind = ? AND e.name = ? AND e."NUMBER" = ?` + waitForLock
+
+// setEntrySQL and deleteEntrySQL run under the lock that lockEntrySQL takes.
+
+const setEntrySQL = `
+UPDATE {control} SET "NUMBER" = ?, value = ? WHERE kind = ? AND name = ?`
+
+const deleteEntrySQL = `
+DELETE FROM {control} WHERE kind = ? AND name = ?`
 
 // Swap implements [dialect.Controller]. It locks an entry before it changes it, because a write would wait without limit.
 func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.Entry) (bool, error) {
@@ -73,6 +95,10 @@ func ungranted(err error) error {
 // noControls reports whether err may mean that the table of controls is missing or denied.
 func noControls(err error) bool { return engine{}.Classify(ungranted(err)) == dialect.Missing }
 
+// swapAllSQL checks the number again after a wait. The server counts the rows of the whole array.
+const swapAllSQL = `
+UPDATE /*+ INDEX(e (kind name)) */ {control} e SET "NUMBER" = ?, value = ? WHERE e.kind = ? AND e.name = ? AND e."NUMBER" = ?`
+
 // SwapAll implements [dialect.Keeper]. The caller has read or added the entries, so the store knows their schema.
 // As in [store.Record], only ctx bounds the wait for another transaction.
 func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) (bool, error) {
@@ -94,10 +120,32 @@ func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) (
 	return changed == int64(len(swaps)), err
 }
 
+// shelvesSQL reads one entry of parked_due_at per lane. NO_MERGE keeps the subquery from running for each use of its result.
+const shelvesSQL = `
+SELECT c.lane, c.epoch, c.owned, c.claimable, {micros c.first_at - ` + epoch + `} FROM (
+  SELECT /*+ NO_MERGE */ l.lane, l.epoch, CASE WHEN l.owner IS NULL THEN 0 ELSE 1 END AS owned,
+    CASE WHEN ` + isFree + ` THEN 1 ELSE 0 END AS claimable,
+    (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM {parked} p
+     WHERE p.state = 2 AND p.lane = l.lane AND p.available_at >= ` + farInstant + `) AS first_at
+  FROM {lane} l
+) c
+WHERE c.first_at IS NOT NULL
+ORDER BY c.lane`
+
 // Shelves implements [dialect.Controller].
 func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) ([]dialect.LaneShelf, error) {
 	return sqlstore.List(ctx, db, read, sqlstore.ShelfColumns, s.sql.shelves, raw(owner), sqlstore.ShelfStart(from))
 }
+
+// shelvedSQL runs after the fence. It reads one range of parked_due_at.
+const shelvedSQL = `
+SELECT c.pos FROM (
+  SELECT /*+ INDEX(p (state lane available_at)) */ p.pos
+  FROM {parked} p
+  WHERE p.state = 2 AND p.lane = ? AND p.available_at >= ` + farInstant + ` AND p.available_at < ` + farInstant + `
+  ORDER BY p.available_at, p.pos
+) c
+WHERE ROWNUM <= ?`
 
 // Unshelve implements [dialect.Controller].
 func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease, shelf, limit int) (moved int, ok bool, err error) {

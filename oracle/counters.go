@@ -25,6 +25,29 @@ type counter struct {
 
 func (c counter) behind() bool { return c.next > 0 && c.next <= c.highest }
 
+// identitiesSQL reads the identity columns and the end of each sequence's cache. The end is 0 if the user may not use
+// the sequence.
+const identitiesSQL = `
+SELECT c.table_name, c.sequence_name, c.identity_options,
+    (SELECT NVL(MAX(q.last_number), 0) FROM all_sequences q WHERE q.sequence_owner = c.owner AND q.sequence_name = c.sequence_name)
+FROM all_tab_identity_cols c
+WHERE c.owner = ? AND c.table_name IN ` + eachTable
+
+// highestSeqSQL reads the last entry of each lane in ready's primary key, and the newest
+// parked rows, which keep their seq.
+const highestSeqSQL = `
+SELECT NVL(MAX(h.seq), 0) FROM (
+  SELECT (SELECT /*+ NO_UNNEST INDEX(r (lane seq)) */ MAX(r.seq) FROM {ready} r WHERE r.lane = l.lane) AS seq FROM {lane} l
+  UNION ALL
+  SELECT n.seq FROM (
+    SELECT c.seq FROM (SELECT /*+ INDEX_DESC(p (pos)) */ p.seq FROM {parked} p ORDER BY p.pos DESC) c
+    WHERE ROWNUM <= ?
+  ) n
+) h`
+
+// highestPos, followed by a table, reads the last entry of its index on pos.
+const highestPos = `SELECT NVL(MAX(pos), 0) FROM `
+
 // counters reads the counters of the tables that the user can see. Unless thorough is set, it reads only the newest
 // parked rows, because no index orders them by seq. It also avoids taking a number from done's sequence, because the
 // web page would count the gap as a message.
@@ -90,6 +113,12 @@ func (c *counter) compare(ctx context.Context, tx *sql.Tx, from int64, highest s
 	}
 	return err
 }
+
+// drawSQL and incrementSQL are format strings, because the server chooses the sequence's name and DDL takes no binds.
+const (
+	drawSQL      = `SELECT %s.NEXTVAL FROM DUAL`
+	incrementSQL = `ALTER TABLE %s MODIFY (%s GENERATED ALWAYS AS IDENTITY (INCREMENT BY %d ORDER))`
+)
 
 // draw takes the sequence's next number, which leaves a harmless gap. The data dictionary cannot be used instead: it
 // shows only where the sequence's cache ends.

@@ -9,6 +9,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// editSQL runs under the lane row's lock, by parked's primary key.
+const editSQL = `
+UPDATE {parked} SET payload_empty = 0, headers = ?, payload = ? WHERE pos = ?`
+
 // Edit implements [optional.Builtin].
 func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
 	f := s.filters().Parked(e.Filter())

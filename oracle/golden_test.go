@@ -58,7 +58,7 @@ var (
 	isEmpty = regexp.MustCompile(`(=|<>) ''`)
 )
 
-// TestRules checks the text of each statement, without a server. queries.go gives the reasons for
+// TestRules checks the text of each statement, without a server. statements.go gives the reasons for
 // the rules.
 func TestRules(t *testing.T) {
 	for name, tables := range map[string]dialect.Tables{"usual": usual, "odd": odd} {

@@ -9,6 +9,11 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// recordSQL waits for another transaction that has inserted the same primary key. A
+// violation undoes only the statement.
+const recordSQL = `
+INSERT INTO {inbox} (consumer, message_id) VALUES (?, ?)`
+
 // Record inserts the message id for the consumer. A duplicate (ORA-00001) fails only the
 // statement and leaves the transaction usable. Only ctx bounds the wait for another
 // transaction that has recorded the same id.
@@ -20,6 +25,10 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 	return err == nil, err
 }
 
+// recordedSQL reads one entry of the primary key.
+const recordedSQL = `
+SELECT /*+ INDEX(i (consumer message_id)) */ COUNT(*) FROM {inbox} i WHERE i.consumer = ? AND i.message_id = ?`
+
 func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {
 	err = sqlstore.Row(ctx, db, read, []any{&recorded}, s.sql.recorded, raw(consumer), raw(messageID))
 	return recorded, err
@@ -29,6 +38,12 @@ func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	return sqlstore.RecordTogether(ctx, s, s.insertIDs, tx, consumer, ids)
 }
+
+// beforeRecordsSQL and undoRecordsSQL enclose an array of recordSQL. A savepoint replaces an earlier one of its name.
+const (
+	beforeRecordsSQL = `SAVEPOINT outbox_records`
+	undoRecordsSQL   = `ROLLBACK TO SAVEPOINT outbox_records`
+)
 
 // insertIDs is a [sqlstore.InsertIDs]. It needs a savepoint, because an array keeps the rows that succeed.
 func (s *store) insertIDs(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (inserted bool, err error) {
@@ -51,12 +66,20 @@ func inboxArgs(consumer string, ids []string) []any {
 	return arrayArgs([]any{repeat(raw(consumer), len(ids)), messageIDs}, 0, len(ids))
 }
 
+// recordedAllSQL reads one entry of the primary key for each id.
+const recordedAllSQL = `
+SELECT /*+ INDEX(i (consumer message_id)) */ i.message_id FROM {inbox} i WHERE i.consumer = ? AND i.message_id IN ({list})`
+
 // RecordedAll implements [optional.Builtin].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
 	tuple := func(id string) []any { return []any{raw(id)} }
 	old, err := queryList(ctx, tx, sqlstore.One[string], s.sql.recordedAll, []any{raw(consumer)}, ids, tuple)
 	return sqlstore.Among(ids, old), err
 }
+
+// purgeInboxSQL runs under the locks that lockPurgeInboxSQL takes.
+const purgeInboxSQL = `
+DELETE /*+ INDEX(i (consumer message_id)) */ FROM {inbox} i WHERE consumer = ? AND message_id = ?`
 
 // Forget implements [dialect.Verifier].
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
@@ -70,6 +93,21 @@ func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids 
 
 // CommitsEarly implements [dialect.Verifier].
 func (*store) CommitsEarly() bool { return true }
+
+// choosePurgeInboxSQL reads from the old end of inbox_recorded_at.
+const choosePurgeInboxSQL = `
+SELECT c.consumer, c.message_id FROM (
+  SELECT /*+ INDEX(i (recorded_at)) */ i.consumer, i.message_id FROM {inbox} i
+  WHERE i.recorded_at <= ` + ago + `
+  ORDER BY i.recorded_at
+) c
+WHERE ROWNUM <= ?`
+
+// lockPurgeInboxSQL locks the chosen rows by primary key, skipping locked ones.
+const lockPurgeInboxSQL = `
+SELECT /*+ INDEX(i (consumer message_id)) */ i.consumer, i.message_id FROM {inbox} i
+WHERE (i.consumer, i.message_id) IN ({list})
+FOR UPDATE SKIP LOCKED`
 
 // PurgeInbox deletes a batch in one transaction, skipping locked rows.
 func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {

@@ -84,6 +84,19 @@ func (s *store) inspectCounters(ctx context.Context, db dialect.DB, st standing,
 	return err
 }
 
+// policiesSQL finds the Virtual Private Database policies that apply to the user.
+const policiesSQL = `
+SELECT DISTINCT p.policy_name, p.object_name FROM all_policies p
+WHERE p.object_owner = ? AND p.object_name IN ` + eachTable + `
+  AND p.enable = 'YES' AND 'YES' IN (p.sel, p.upd, p.del)
+  AND NOT EXISTS (SELECT 1 FROM session_privs s WHERE s.privilege = 'EXEMPT ACCESS POLICY')`
+
+// foreignKeysSQL finds the foreign keys to the tables, among the tables the user sees.
+const foreignKeysSQL = `
+SELECT f.constraint_name, f.table_name, k.table_name FROM all_constraints k, all_constraints f
+WHERE k.owner = ? AND k.table_name IN ` + eachTable + `
+  AND f.r_owner = k.owner AND f.r_constraint_name = k.constraint_name AND f.status = 'ENABLED'`
+
 // adviseOnAdditions schedules the warnings of policies and foreign keys that users have added. Only a
 // policy's function knows whether it hides rows from this user.
 func (s *store) adviseOnAdditions(st standing, found *diagnose.Report) {

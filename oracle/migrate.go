@@ -71,6 +71,16 @@ func (st standing) explain(err error) error {
 	return err
 }
 
+// restoreLanesSQL sets each epoch to the current time, so that no earlier lease passes the fence.
+const restoreLanesSQL = `
+INSERT INTO {lane} (lane, epoch)
+SELECT n.lane, TRUNC({micros ` + now + ` - ` + epoch + `} / 1000)
+FROM (SELECT LEVEL - 1 AS lane FROM DUAL CONNECT BY LEVEL <= {lanes}) n
+WHERE NOT EXISTS (SELECT 1 FROM {lane} l WHERE l.lane = n.lane)`
+
+const restoreIDSQL = `
+UPDATE {meta} SET outbox_id = SYS_GUID() WHERE one = 1 AND outbox_id IS NULL`
+
 // repair does the work that comes before the steps.
 func (s *store) repair(ctx context.Context, db dialect.DB, work diagnose.Work) (err error) {
 	if work.Lanes {

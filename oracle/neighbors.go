@@ -8,6 +8,12 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// neighborsSQL lists the tables that may be an outbox's, in the given schema or else the session's.
+const neighborsSQL = `
+SELECT t.table_name FROM all_tables t
+WHERE t.owner = NVL(?, SYS_CONTEXT('USERENV', 'CURRENT_SCHEMA'))
+  AND (UPPER(t.table_name) LIKE '%META' OR UPPER(t.table_name) LIKE '%PARKED')`
+
 // Neighbors implements [optional.Builtin].
 func (s *store) Neighbors(ctx context.Context, db dialect.DB) ([]string, error) {
 	names, err := sqlstore.List(ctx, db, read, sqlstore.One[string], s.sql.neighbors, fold(s.tables.Schema))

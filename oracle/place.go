@@ -14,6 +14,9 @@ import (
 // checks that the required tables are in the schema. Statements on the other tables name the schema. A poll cannot
 // spend a statement on that, so it leaves the stamp out once Inspect has not found its table.
 
+// schemaSQL names the schema in which a bare name is looked up first.
+const schemaSQL = `SELECT SYS_CONTEXT('USERENV', 'CURRENT_SCHEMA') FROM DUAL`
+
 // placed returns a store whose statements name the schema.
 func (s *store) placed(ctx context.Context, tx *sql.Tx) (*store, error) {
 	if s.tables.Schema != "" {
@@ -33,6 +36,11 @@ func (s *store) placed(ctx context.Context, tx *sql.Tx) (*store, error) {
 	}
 	return own, nil
 }
+
+// columnsSQL lists the columns of tables and views.
+const columnsSQL = `
+SELECT c.table_name, c.column_name FROM all_tab_columns c
+WHERE c.owner = ? AND c.table_name IN ` + eachTable
 
 // standingNames reads which tables exist, and which of their names belong to other tables or views.
 func (s *store) standingNames(ctx context.Context, tx *sql.Tx, st *standing) error {
@@ -58,6 +66,16 @@ func (s *store) standingNames(ctx context.Context, tx *sql.Tx, st *standing) err
 	}
 	return nil
 }
+
+// synonymsSQL lists the private synonyms that have a table's name.
+const synonymsSQL = `
+SELECT y.synonym_name FROM all_synonyms y
+WHERE y.owner = ? AND y.synonym_name IN ` + eachTable
+
+// ownSynonymsSQL is like synonymsSQL for the session's user.
+const ownSynonymsSQL = `
+SELECT y.synonym_name FROM user_synonyms y
+WHERE y.synonym_name IN ` + eachTable
 
 // standingSynonyms reads which names of missing tables belong to synonyms. On a large site, ALL_SYNONYMS can take
 // minutes. So it reads nothing unless a table up to the given version is missing, and the owner reads USER_SYNONYMS.

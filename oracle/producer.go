@@ -9,6 +9,16 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
+// insertSQL and scheduleSQL run once per message. Rows get their seq in array order.
+
+const insertSQL = `
+INSERT INTO {ready} (` + enqueued + `, headers, payload)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+
+const scheduleSQL = `
+INSERT INTO {parked} (` + enqueued + `, available_at, headers, payload)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ` + later + `, ?, ?)`
+
 // Insert adds the messages, in arrays of ready ones and arrays of delayed ones.
 // The server gives each row of an array its seq in turn.
 //
@@ -42,6 +52,10 @@ func (s *store) Insert(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 }
 
 var _ dialect.Canceler = (*store)(nil)
+
+// cancelSQL waits for a Surface that has locked the row, and then finds it gone.
+const cancelSQL = `
+DELETE /*+ INDEX(p (id)) */ FROM {parked} p WHERE p.id = ? AND p.state = 1`
 
 // Cancel implements [dialect.Canceler]. At SERIALIZABLE, it fails with ORA-08177 if the message surfaced after the snapshot.
 func (s *store) Cancel(ctx context.Context, tx dialect.Tx, id [16]byte) (bool, error) {

@@ -10,6 +10,67 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// SET TRANSACTION READ ONLY would give several queries one snapshot, but they may fail with
+// ORA-01466 within a second of DDL. Reads of several queries verify their results instead;
+// see Ready and Due.
+
+// A read first chooses rows by size. One statement then reads all the data that the relay acts on.
+
+// chooseReadySQL reads one range of ready's primary key.
+const chooseReadySQL = `
+SELECT c.seq, c.weight FROM (
+  SELECT /*+ INDEX(r (lane seq)) */ r.seq,
+    NVL(DBMS_LOB.GETLENGTH(r.headers), 2) + NVL(DBMS_LOB.GETLENGTH(r.payload), 0) AS weight
+  FROM {ready} r
+  WHERE r.lane = ? AND r.seq > ?
+  ORDER BY r.seq
+) c
+WHERE ROWNUM <= ?`
+
+// chooseExceptSQL is chooseReadySQL with a filter on the keys of the first rows.
+const chooseExceptSQL = `
+SELECT c.seq, c.weight FROM (
+  SELECT /*+ INDEX(r (lane seq)) */ r.seq,
+    NVL(DBMS_LOB.GETLENGTH(r.headers), 2) + NVL(DBMS_LOB.GETLENGTH(r.payload), 0) AS weight
+  FROM {ready} r
+  WHERE r.seq <= (SELECT MAX(b.seq) FROM (
+      SELECT /*+ INDEX(f (lane seq)) */ f.seq FROM {ready} f WHERE f.lane = ? AND f.seq > ? ORDER BY f.seq
+    ) b WHERE ROWNUM <= ?)
+    AND r.lane = ? AND r.seq > ?{filter}
+  ORDER BY r.seq
+) c
+WHERE ROWNUM <= ?`
+
+// readyColumns and parkedColumns select a row; see rowColumns and parkedOf. A LOB comes
+// last.
+var (
+	readyColumns = `r.seq, 0, 0, r.lane, r.id, ` + envelopeOf(`r`) + `,
+    {micros r.created_at - ` + epoch + `},
+    NVL(r.revision, 0), r.replay,
+    {micros ` + now + ` - r.ready_at},
+    r.headers`
+	parkedColumns = `NVL(p.seq, 0), p.pos, p.attempts, p.lane, p.id, ` + envelopeOf(`p`) + `,
+    {micros p.created_at - ` + epoch + `},
+    NVL(p.revision, 0), p.replay,
+    {micros ` + now + ` - p.created_at},
+    p.headers,
+    p.state, p.blocking, p.reason,
+    {micros p.available_at - ` + now + `},
+    {micros p.parked_at - ` + epoch + `},
+    CASE WHEN p.payload_empty = 1 OR DBMS_LOB.GETLENGTH(p.payload) = 0 THEN 1 ELSE 0 END, p.payload`
+)
+
+// readySQL reads a range of ready's primary key and one entry of parked_blocked per row. It also reads the payloads of
+// blocked rows. Omitting them is not worth a second statement or a LOB in a CASE.
+var readySQL = `
+SELECT /*+ INDEX(r (lane seq)) */ ` + readyColumns + `,
+    CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(p (blocking lane key_hash)) */ 1 FROM {parked} p
+      WHERE p.blocking = 1 AND p.lane = r.lane AND p.key_hash = r.key_hash) THEN 1 ELSE 0 END,
+    CASE WHEN r.payload_empty = 1 OR DBMS_LOB.GETLENGTH(r.payload) = 0 THEN 1 ELSE 0 END, r.payload
+FROM {ready} r
+WHERE r.lane = ? AND r.seq > ? AND r.seq <= ?{filter}
+ORDER BY r.seq`
+
 // Ready finds the last seq that fits limit and reads up to it. Rows committed between the
 // two queries are included, so it applies the limit again.
 func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) (rows []dialect.Row, err error) {
@@ -88,6 +149,12 @@ func notIn[T any](format string, values []T) (w sqlstore.Where) {
 
 func dueColumns(p *sqlstore.Due) []any { return []any{&p.Place, &p.Seq, &p.Key, &p.Size, &p.Followed} }
 
+// readParkedSQL finds its rows by parked's primary key.
+var readParkedSQL = `
+SELECT /*+ INDEX(p (pos)) */ ` + parkedColumns + `
+FROM {parked} p
+WHERE p.pos IN ({list})`
+
 // Due chooses heads and their held rows, then reads them in one statement. It leaves a key
 // for a later call if its head changed meanwhile: after an operator's discard or requeue,
 // the chosen rows may lack the new head.
@@ -125,6 +192,27 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 	return rows, nil
 }
 
+// placeColumns selects what Due needs to choose a parked row.
+const placeColumns = `p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight`
+
+// headsWhere scans parked_due_at and checks parked_key for a held row of each key.
+const headsWhere = `
+SELECT c.pos, c.seq, c.key_hash, c.weight, c.followed FROM (
+  SELECT /*+ INDEX(p (state lane available_at)) */ ` + placeColumns + `,
+    CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(h (lane key_hash state)) */ 1 FROM {parked} h
+      WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 3) THEN 1 ELSE 0 END AS followed
+  FROM {parked} p
+  WHERE p.state = 2 AND p.lane = ? AND `
+
+const firstHeads = `
+  ORDER BY p.available_at, p.pos
+) c
+WHERE ROWNUM <= ?`
+
+const dueHeadsSQL = headsWhere + `p.available_at <= ` + now + `{filter}` + firstHeads
+
+const shelfHeadsSQL = headsWhere + `p.available_at >= ` + farInstant + ` AND p.available_at < ` + farInstant + firstHeads
+
 // chooseDue chooses the rows for Due, grouped by key.
 func (s *store) chooseDue(ctx context.Context, tx *sql.Tx, lane int, limit dialect.Limit) (chosen [][]sqlstore.Due, err error) {
 	paused := exceptPaused(limit)
@@ -144,6 +232,22 @@ func (s *store) chooseDue(ctx context.Context, tx *sql.Tx, lane int, limit diale
 		return s.heldAfter(ctx, tx, lane, heads, each)
 	})
 }
+
+// heldKeys is how many copies of dueHeldSQL one statement has, each for one key.
+const heldKeys = 8
+
+// dueHeldSQL reads a key's first held rows from parked_key, up to its next row in
+// parked_blocked.
+const dueHeldSQL = `
+SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
+  SELECT /*+ INDEX(p (lane key_hash state seq)) */ ` + placeColumns + `
+  FROM {parked} p
+  WHERE p.lane = ? AND p.key_hash = ? AND p.state = 3
+    AND p.seq < NVL((SELECT /*+ INDEX(b (blocking lane key_hash seq)) */ MIN(b.seq) FROM {parked} b
+      WHERE b.blocking = 1 AND b.lane = ? AND b.key_hash = ? AND b.seq > ?), 9223372036854775807)
+  ORDER BY p.seq
+) c
+WHERE ROWNUM <= ?`
 
 // heldAfter is a [sqlstore.HeldReader]. The unused parts of its last statement ask for no rows.
 func (s *store) heldAfter(ctx context.Context, tx *sql.Tx, lane int, heads []sqlstore.Due, each int) (held []sqlstore.Due, err error) {

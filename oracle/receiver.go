@@ -10,6 +10,19 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// Each receiver has one row with its last report.
+
+const reportSQL = `
+INSERT INTO {receiver} (owner, report, seen_at) VALUES (?, ?, ` + now + `)`
+
+const deleteReportSQL = `
+DELETE FROM {receiver} WHERE owner = ?`
+
+// oldReportsSQL never waits, like lockExpiredSQL.
+const oldReportsSQL = `
+SELECT r.owner FROM {receiver} r WHERE r.seen_at < ` + ago + `
+FOR UPDATE SKIP LOCKED`
+
 // Report implements [optional.Builtin]. It skips old reports that are locked.
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	return sqlstore.InPlace(ctx, db, s.write, s.placed, func(tx *sql.Tx, own *store) error {
@@ -23,6 +36,9 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 		return sqlstore.ExecEach(ctx, tx, own.sql.deleteReport, own.sql.oldReports, micros(keep))
 	})
 }
+
+const reportsSQL = `
+SELECT r.owner, r.report, {micros ` + now + ` - r.seen_at} FROM {receiver} r`
 
 // Reports implements [optional.Builtin].
 func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {

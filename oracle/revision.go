@@ -11,6 +11,33 @@ import (
 
 var _ dialect.Reviser = (*store)(nil)
 
+// An empty key is NULL and needs IS NULL, so a key takes two binds. They follow the key's hash, which is the
+// first column of the unique index. A row is read under its lock and then written.
+
+// beginRevisionSQL creates a key's row. Losing a race fails only this statement
+// (ORA-00001).
+const beginRevisionSQL = `
+INSERT INTO {revision} (key_hash, key, revision)
+SELECT ?, ?, 0 FROM DUAL
+WHERE NOT EXISTS (SELECT /*+ INDEX(k (key_hash key)) */ 1 FROM {revision} k WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL))`
+
+// raiseRevisionSQL waits for another producer of the key until the context ends.
+const raiseRevisionSQL = `
+UPDATE /*+ INDEX(k (key_hash key)) */ {revision} k SET revision = revision + ?
+WHERE key_hash = ? AND (key = ? OR key IS NULL AND ? IS NULL)`
+
+const lastRevisionSQL = `
+SELECT /*+ INDEX(k (key_hash key)) */ k.revision FROM {revision} k
+WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)` + waitForLock
+
+// reviseSQL is insertSQL for use after raiseRevisionSQL. The revision is the key's last one
+// minus an offset.
+const reviseSQL = `
+INSERT INTO {ready} (` + enqueued + `, headers, payload)
+VALUES (?, ?, ?, ?, ?, ?, ?,
+    (SELECT /*+ INDEX(k (key_hash key)) */ k.revision FROM {revision} k WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)) - ?,
+    ?, ?, ?, ?)`
+
 // Revise takes two statements per key, to create its row and raise its revision, and usually one to insert. If any run
 // specifies its first revision, tx must be able to run queries.
 func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Message, runs []dialect.Run) (*dialect.Refusal, error) {
@@ -47,6 +74,20 @@ func (s *store) LastRevision(ctx context.Context, tx dialect.Tx, at dialect.Revi
 	return last.V, err
 }
 
+// beginProgressSQL works like beginRevisionSQL.
+const beginProgressSQL = `
+INSERT INTO {progress} (consumer, key_hash, key, revision)
+SELECT ?, ?, ?, 0 FROM DUAL
+WHERE NOT EXISTS (SELECT /*+ INDEX(k (consumer key_hash key)) */ 1 FROM {progress} k WHERE k.consumer = ? AND k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL))`
+
+const lastProgressSQL = `
+SELECT /*+ INDEX(k (consumer key_hash key)) */ k.revision FROM {progress} k
+WHERE k.consumer = ? AND k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)` + waitForLock
+
+const setProgressSQL = `
+UPDATE /*+ INDEX(k (consumer key_hash key)) */ {progress} k SET revision = ?
+WHERE consumer = ? AND key_hash = ? AND (key = ? OR key IS NULL AND ? IS NULL)`
+
 // Advance creates the row if needed, then locks and reads it. It updates the row if the revision is the next one.
 func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at dialect.Revision) (int64, error) {
 	row := []any{raw(consumer), at.KeyHash, raw(at.Key)}
@@ -59,6 +100,10 @@ func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at 
 	}
 	return last, err
 }
+
+const progressSQL = `
+SELECT /*+ INDEX(k (consumer key_hash key)) */ k.revision FROM {progress} k
+WHERE k.consumer = ? AND k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)`
 
 func (s *store) Progress(ctx context.Context, db dialect.DB, consumer string, at dialect.Revision) (last int64, err error) {
 	err = sqlstore.Row(ctx, db, read, []any{&last}, s.sql.progress, raw(consumer), at.KeyHash, raw(at.Key), raw(at.Key))

@@ -11,6 +11,19 @@ import (
 
 var _ dialect.Roster = (*store)(nil)
 
+// The roster has few rows.
+
+const announceSQL = `
+INSERT INTO {relay} (owner, seen_at, expires_at) VALUES (?, ` + now + `, ` + later + `)`
+
+const withdrawSQL = `
+DELETE FROM {relay} WHERE owner = ?`
+
+// lockExpiredSQL never waits, so two relays cannot deadlock over each other's entries.
+const lockExpiredSQL = `
+SELECT r.owner FROM {relay} r WHERE r.expires_at <= ` + now + `
+FOR UPDATE SKIP LOCKED`
+
 // Announce replaces the owner's entry and deletes the expired ones that nobody has locked.
 func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl time.Duration) error {
 	return sqlstore.InPlace(ctx, db, s.write, s.placed, func(tx *sql.Tx, own *store) error {
@@ -34,6 +47,9 @@ func (s *store) Withdraw(ctx context.Context, db dialect.DB, owner string) error
 		return sqlstore.Exec(ctx, tx, own.sql.withdraw, raw(owner))
 	})
 }
+
+const relaysSQL = `
+SELECT r.owner, {micros ` + now + ` - r.seen_at} FROM {relay} r WHERE r.expires_at > ` + now
 
 // Relays lists the entries that have not expired.
 func (s *store) Relays(ctx context.Context, db dialect.DB) ([]dialect.RelayState, error) {

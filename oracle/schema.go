@@ -85,6 +85,23 @@ func (s *store) standing(ctx context.Context, db dialect.DB) (st standing, err e
 	return st, err
 }
 
+// sessionSQL describes the server and the session. It needs no privilege on V$ views.
+const sessionSQL = `
+SELECT v.product, v.version, SYS_CONTEXT('USERENV', 'DATABASE_ROLE'), SYS_CONTEXT('USERENV', 'CURRENT_SCHEMA'),
+    SYS_CONTEXT('USERENV', 'SESSION_USER'), (SELECT COUNT(*) FROM session_privs p WHERE p.privilege = 'SELECT ANY TABLE'),
+    SYS_CONTEXT('USERENV', 'DB_NAME') || '/' || SYS_CONTEXT('USERENV', 'CON_NAME')
+FROM product_component_version v
+WHERE v.product LIKE 'Oracle%'`
+
+// conditionSQL reads the text of a check.
+const conditionSQL = `
+SELECT k.search_condition_vc FROM all_constraints k WHERE k.owner = ? AND k.constraint_name = ?`
+
+// lanesSQL counts the lane rows in range and out of range.
+const lanesSQL = `
+SELECT NVL(SUM(CASE WHEN l.lane BETWEEN 0 AND ? - 1 THEN 1 ELSE 0 END), 0), NVL(SUM(CASE WHEN l.lane BETWEEN 0 AND ? - 1 THEN 0 ELSE 1 END), 0)
+FROM {lane} l`
+
 // readStanding reads the state of the schema. The caller needs the tables of its current version, and those up to wanted.
 func (s *store) readStanding(ctx context.Context, tx *sql.Tx, st *standing, wanted int) error {
 	st.Facts = diagnose.New(s.tables.Lanes, s.name)
@@ -132,6 +149,18 @@ func (s *store) readStanding(ctx context.Context, tx *sql.Tx, st *standing, want
 // lastLane finds the number of lanes in the check lane_fits.
 var lastLane = regexp.MustCompile(`(\d+) - 1`)
 
+// stepSQL fails with ORA-00904 before version 4.
+const stepSQL = `
+SELECT NVL(m.step, 0) FROM {meta} m`
+
+// idSQL fails with ORA-00904 before version 5.
+const idSQL = `
+SELECT m.outbox_id FROM {meta} m`
+
+// metaSQL reads meta's row.
+const metaSQL = `
+SELECT m.version, m.lanes FROM {meta} m`
+
 // standingMeta reads meta's row.
 func (s *store) standingMeta(ctx context.Context, tx *sql.Tx, st *standing) error {
 	var m diagnose.Meta
@@ -157,6 +186,9 @@ func (s *store) standingMeta(ctx context.Context, tx *sql.Tx, st *standing) erro
 	return nil
 }
 
+const setIDSQL = `
+UPDATE {meta} SET outbox_id = ? WHERE one = 1`
+
 // SetID implements [dialect.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
 	return s.exec(ctx, db, s.sql.setID, id[:])
@@ -170,6 +202,19 @@ func (s *store) ownerAndTables(owner string) []any {
 	}
 	return args
 }
+
+// eachTable has a bind for each name in [sqlstore.TableNames].
+const eachTable = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+
+// tablesSQL lists the tables that exist.
+const tablesSQL = `
+SELECT t.table_name, t.segment_created, t.temporary FROM all_tables t
+WHERE t.owner = ? AND t.table_name IN ` + eachTable
+
+// indexesSQL reads the indexes of the tables.
+const indexesSQL = `
+SELECT i.index_name, i.status FROM all_indexes i
+WHERE i.table_owner = ? AND i.table_name IN ` + eachTable
 
 // standingTables reads which tables and indexes exist.
 func (s *store) standingTables(ctx context.Context, tx *sql.Tx, st *standing) error {

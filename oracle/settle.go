@@ -11,6 +11,13 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// The statements in this file run after the fence of lease.go, in its transaction, and use the primary key.
+// The id distinguishes a row from one that has taken its place.
+
+// settleSQL runs after the fence.
+const settleSQL = `
+UPDATE {lane} SET lease_until = ` + later + `, served_at = ` + now + ` WHERE lane = ?`
+
 func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (bool, error) {
 	ok, err := s.fenced(ctx, db, lease, func(tx *sql.Tx) error {
 		if err := sqlstore.Exec(ctx, tx, s.sql.settle, micros(ttl), lease.Lane); err != nil {
@@ -23,6 +30,61 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 	})
 	return ok, refused(err)
 }
+
+// deleteParkedSQL finds its row by parked's primary key.
+const deleteParkedSQL = `
+DELETE /*+ INDEX(p (pos)) */ FROM {parked} p WHERE lane = ? AND pos = ? AND id = ?`
+
+var archiveReadySQL = `
+INSERT INTO {done} (seq, attempts, outcome, ` + content + `)
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, 1, 'published', ` + contentOf(`r`) + `
+FROM {ready} r
+WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
+
+var archiveParkedSQL = `
+INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
+SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts + 1, 'published', p.reason, ` + contentOf(`p`) + `
+FROM {parked} p
+WHERE p.lane = ? AND p.pos = ? AND p.id = ?`
+
+var expireReadySQL = `
+INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, 0, 'discarded', ` + reasons.Literal(dialect.ExpiredReason) + `, ` + contentOf(`r`) + `
+FROM {ready} r
+WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
+
+// reasons works on hex digits, because UTL_RAW.SUBSTR fails beyond a value's end.
+var reasons = sqlstore.Reasons{
+	Literal:   func(s string) string { return `HEXTORAW('` + sqlstore.Hex(s) + `')` },
+	Concat:    `HEXTORAW(RAWTOHEX(%s) || RAWTOHEX(%s))`,
+	Substring: `HEXTORAW(SUBSTR(RAWTOHEX(%s), 2 * %v - 1, 2 * %v))`,
+}
+
+var expireParkedSQL = `
+INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
+SELECT /*+ INDEX(p (pos)) */ p.seq, p.attempts, 'discarded',` + reasons.Expired(`p.reason`) + `, ` + contentOf(`p`) + `
+FROM {parked} p
+WHERE p.lane = ? AND p.pos = ? AND p.id = ?`
+
+var failSQL = `
+INSERT INTO {parked} (attempts, reason, state, available_at, blocking, seq, ` + content + `)
+SELECT /*+ INDEX(r (lane seq)) */ ?, ?, ?, ` + muchLater + `, CASE WHEN r.key_hash IS NULL THEN 0 ELSE ? END, r.seq, ` + contentOf(`r`) + `
+FROM {ready} r
+WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
+
+const failParkedSQL = `
+UPDATE /*+ INDEX(p (pos)) */ {parked} p
+SET attempts = ?, reason = ?, state = ?, parked_at = ` + now + `, available_at = ` + muchLater + `, blocking = CASE WHEN key_hash IS NULL THEN 0 ELSE ? END
+WHERE lane = ? AND pos = ? AND id = ?`
+
+var holdSQL = `
+INSERT INTO {parked} (state, seq, ` + content + `)
+SELECT /*+ INDEX(r (lane seq)) */ 3, r.seq, ` + contentOf(`r`) + `
+FROM {ready} r
+WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
+
+const deleteReadySQL = `
+DELETE /*+ INDEX(r (lane seq)) */ FROM {ready} r WHERE lane = ? AND seq = ? AND id = ?`
 
 // move applies a settlement to one lane.
 func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) error {
@@ -57,6 +119,14 @@ func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settle
 	return s.promote(ctx, tx, lane, keys)
 }
 
+const keysOfReadySQL = `
+SELECT /*+ INDEX(r (lane seq)) */ r.seq, r.id, r.key_hash FROM {ready} r
+WHERE r.lane = ? AND r.seq IN ({list})`
+
+const keysOfParkedSQL = `
+SELECT /*+ INDEX(p (pos)) */ p.pos, p.id, p.key_hash FROM {parked} p
+WHERE p.lane = ? AND p.pos IN ({list})`
+
 // keysOf returns the keys whose parked rows a settlement changes.
 func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) (keys []int64, err error) {
 	for _, look := range []struct {
@@ -86,17 +156,6 @@ func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Sett
 		}
 	}
 	return keys, nil
-}
-
-// promote makes the first row of each key its head. The caller holds the lane row's lock.
-func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
-	slices.Sort(keys)
-	keys = slices.Compact(keys)
-	lanes := repeat(int64(lane), len(keys))
-	if err := array(ctx, tx, s.sql.demote, lanes, keys); err != nil {
-		return err
-	}
-	return array(ctx, tx, s.sql.promote, lanes, keys, lanes, keys)
 }
 
 // refColumns returns the rows' lanes, places and ids, one slice per column.

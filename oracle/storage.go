@@ -22,6 +22,9 @@ func (s *store) marked(set map[string]bool) (names []string) {
 	return names
 }
 
+// allocateSQL is a format. It creates the segments of a table, its indexes and its LOBs.
+const allocateSQL = `ALTER TABLE %s ALLOCATE EXTENT`
+
 // allocate creates the segments that are deferred, if the user may.
 func (s *store) allocate(ctx context.Context, db dialect.DB, st standing) error {
 	for _, name := range s.marked(st.deferred) {
@@ -31,6 +34,20 @@ func (s *store) allocate(ctx context.Context, db dialect.DB, st standing) error 
 	}
 	return nil
 }
+
+// unloggedSQL lists the LOBs that are NOLOGGING, or have such a partition. Ordinary writes to tables and indexes
+// are logged in any case.
+const unloggedSQL = `
+SELECT DISTINCT u.table_name, u.column_name FROM (
+  SELECT b.owner, b.table_name, b.column_name, b.logging FROM all_lobs b
+  UNION ALL
+  SELECT p.table_owner, p.table_name, p.column_name, p.logging FROM all_lob_partitions p
+) u
+WHERE u.logging = 'NO' AND u.owner = ? AND u.table_name IN ` + eachTable + `
+ORDER BY 1, 2`
+
+// forcedSQL reports whether the database overrides NOLOGGING. Few users may read it.
+const forcedSQL = `SELECT d.force_logging FROM v$database d`
 
 // inspectStorage checks that the tables are durable and have their segments allocated.
 func (s *store) inspectStorage(ctx context.Context, db dialect.DB, st standing, found *diagnose.Report) error {

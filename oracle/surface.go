@@ -12,6 +12,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// Surface's statements run after the fence.
+
 // An insert waits without limit for an open transaction that has inserted the same id, and Surface holds the lane's
 // lock meanwhile. So Surface inserts surfaceRows rows at a time, and interrupts an insert after surfaceWait. A waiting
 // server may notice neither the interrupt nor a closed socket. The lane then stays locked until the other transaction
@@ -24,6 +26,17 @@ const (
 // errSurfaceWaits is a [dialect.Conflict].
 var errSurfaceWaits = errors.New("a message that is due waits for an open transaction that has inserted its id, and may hold up its lane: " +
 	"end that transaction, or set MAX_IDLE_BLOCKER_TIME so that the server does")
+
+// surfaceSQL finds its row by parked's primary key.
+var surfaceSQL = `
+INSERT INTO {ready} (` + content + `)
+SELECT /*+ INDEX(p (pos)) */ ` + contentOf(`p`) + `
+FROM {parked} p
+WHERE p.pos = ?`
+
+// surfacedTwiceSQL finds its row by parked's primary key.
+const surfacedTwiceSQL = `
+UPDATE /*+ INDEX(p (pos)) */ {parked} p SET state = 4, available_at = NULL, reason = ? WHERE pos = ?`
 
 // Surface moves due messages after the fence. A concurrent insert of the same id causes a
 // [dialect.Duplicate] error, or a [dialect.Conflict] if its transaction stays open. The
@@ -78,6 +91,23 @@ type dueRow struct {
 	dialect.Ref
 	taken bool
 }
+
+// dueScheduledSQL scans parked_due_at and looks up each id in ready's index on id.
+const dueScheduledSQL = `
+SELECT c.pos, c.id, c.taken FROM (
+  SELECT /*+ INDEX(p (state lane available_at)) */ p.pos, p.id,
+    CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(r (id)) */ 1 FROM {ready} r WHERE r.id = p.id) THEN 1 ELSE 0 END AS taken
+  FROM {parked} p
+  WHERE p.state = 1 AND p.lane = ? AND p.available_at <= ` + now + `
+  ORDER BY p.available_at, p.pos
+) c
+WHERE ROWNUM <= ?`
+
+// lockScheduledSQL locks the chosen rows by parked's primary key, skipping those that an open transaction has canceled.
+const lockScheduledSQL = `
+SELECT /*+ INDEX(p (pos)) */ p.pos FROM {parked} p
+WHERE p.pos IN ({list})
+FOR UPDATE SKIP LOCKED`
 
 // lockDue locks and returns the first due rows that no open transaction has canceled. A locking query cannot have a
 // limit, so it chooses the rows first, and chooses twice as many while too few of them are free.

@@ -15,6 +15,11 @@ import (
 
 var _ dialect.Beginner = engine{}
 
+// readCommittedSQL starts each transaction that locks rows or reads messages to publish. BeginTx
+// accepts no isolation level, and in a SERIALIZABLE session a wait for a changed row fails
+// (ORA-08177).
+const readCommittedSQL = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED`
+
 // Begin implements [dialect.Beginner]. In a pool that does not come from [Open], the end
 // of ctx interrupts statements but leaves the rollback to the caller; package guard says why.
 //
@@ -133,6 +138,9 @@ func read(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
 	return err
 }
 
+// serialSQL is for sessions that ignore hints. It must precede the transaction.
+const serialSQL = `ALTER SESSION DISABLE PARALLEL DML`
+
 // inTx runs do in a READ COMMITTED transaction, whatever the session's default, and
 // commits it if do returns true. A SELECT … FOR UPDATE runs nowhere else: outside a
 // transaction go-ora would leave the row locked on a connection of the pool.
@@ -156,6 +164,9 @@ func (s *store) inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bo
 	}
 	return ok, err
 }
+
+// roleSQL tells a primary from a standby.
+const roleSQL = `SELECT SYS_CONTEXT('USERENV', 'DATABASE_ROLE') FROM DUAL`
 
 // readCurrent is like [read], but for messages to publish, which must not be stale. It refuses a standby, because
 // Inspect sees only one connection of the pool. If the session's last user left a snapshot open, it ends that snapshot

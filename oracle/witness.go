@@ -13,11 +13,22 @@ var (
 	_ optional.VerifyingRecorder = (*store)(nil)
 )
 
+// witnessed is the condition that a witness holds. It reads by the primary keys.
+const witnessed = `(? = 0 OR EXISTS (SELECT 1 FROM {lane} l WHERE l.lane = ? AND l.owner = ? AND l.epoch = ?))
+  AND ? = (SELECT /*+ INDEX(i (consumer message_id)) */ COUNT(*) FROM {inbox} i WHERE i.consumer = ? AND i.message_id IN ({list}))`
+
+const verifySQL = `
+SELECT 1 FROM DUAL WHERE ` + witnessed
+
 // Verify implements [dialect.Verifier].
 func (s *store) Verify(ctx context.Context, tx dialect.Tx, w dialect.Witness) error {
 	text, args := withWitness(s.sql.verify, w)
 	return sqlstore.Verify(ctx, tx, text, args...)
 }
+
+// recordAfterSQL is like recordSQL, but inserts nothing if the witness fails.
+const recordAfterSQL = `
+INSERT INTO {inbox} (consumer, message_id) SELECT ?, ? FROM DUAL WHERE ` + witnessed
 
 // RecordAfter implements [optional.VerifyingRecorder].
 func (s *store) RecordAfter(ctx context.Context, tx dialect.Tx, w dialect.Witness, id string) (fresh bool, err error) {

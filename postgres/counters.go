@@ -19,6 +19,11 @@ type counter struct {
 	reads      []string
 }
 
+// highestDoneSQL selects a column's highest value among the newest done rows.
+func highestDoneSQL(column string) string {
+	return `SELECT max(n) FROM (SELECT ` + column + ` FROM {done}, ` + thousandSQL + ` ORDER BY done_at DESC, pos DESC LIMIT 100) AS d(n)`
+}
+
 // counters returns the counters of a schema version. highestSeq is the query for seq.
 func counters(version int, highestSeq string) []counter {
 	list := []counter{
@@ -44,6 +49,15 @@ func (r reading) highest() int64 { return max(r.live, r.done) }
 func (r reading) behind() bool   { return r.last < r.highest() }
 func (r reading) harmful() bool  { return r.last < r.live }
 
+const counterSQL = `
+-- The sequence of a column, if this user may read it and the tables of $3. Partitioning
+-- restarts the sequence of done. That is harmless, as its key begins with the time.
+SELECT s.name
+FROM pg_get_serial_sequence($1::text, $2::text) AS s(name)
+WHERE has_sequence_privilege(s.name, 'SELECT')
+  AND (SELECT bool_and(has_table_privilege(t, 'SELECT')) FROM unnest($3::text[]) AS t)
+  AND (SELECT relkind <> 'p' FROM pg_catalog.pg_class WHERE oid = to_regclass($1::text))`
+
 // read returns the state of a counter, or zero if this user may not see it. It
 // reads the sequence after the rows, so concurrent inserts
 // cannot make the counter look behind.
@@ -59,6 +73,18 @@ func (s *store) read(ctx context.Context, on querier, c counter) (r reading, err
 	_, err = query1(ctx, on, []any{&r.last}, "SELECT last_value - (NOT is_called)::int FROM "+r.sequence)
 	return r, err
 }
+
+const sampleSeqSQL = `
+-- The highest seq in ready. No index orders parked by seq, so this reads its
+-- newest rows, and a few of each state in each lane by parked_due_at.
+SELECT greatest(
+    (SELECT max((SELECT r.seq FROM {ready} AS r, ` + thousandSQL + ` WHERE r.lane = l.lane ORDER BY r.lane DESC, r.seq DESC LIMIT 1)) FROM {lane} AS l),
+    (SELECT max(seq) FROM (SELECT seq FROM {parked}, ` + thousandSQL + ` ORDER BY pos DESC LIMIT 100) AS p),
+    (SELECT max(p.seq) FROM {lane} AS l, (VALUES ('retry'), ('held'), ('dead')) AS s(state), LATERAL (
+        SELECT seq FROM {parked}, ` + thousandSQL + ` WHERE lane = l.lane AND state = s.state ORDER BY available_at DESC LIMIT 4) AS p))`
+
+// highestSeqSQL returns the exact highest seq of all ready and parked messages. It scans the whole parked table.
+const highestSeqSQL = `SELECT greatest((` + sampleSeqSQL + `), (SELECT max(seq) FROM {parked}))`
 
 // raiseCounters sets each counter that is behind to the highest number in use.
 func (s *store) raiseCounters(ctx context.Context, db dialect.DB) error {
@@ -107,6 +133,21 @@ func (s *store) raise(ctx context.Context, tx *sql.Tx, c counter, renumber bool)
 	// setval comes last, because a rollback does not undo it.
 	return run(ctx, tx, setCounterSQL, r.sequence, highest)
 }
+
+const renumberSQL = `
+-- Moves the messages enqueued since the counter was reset above $2, in seq order, and
+-- returns the new highest seq. Rows above the counter, $1, predate the reset. So may some
+-- below it, so only rows newer than all those above it move.
+WITH moved AS (
+    UPDATE {ready} SET seq = seq + $2::bigint` + sinceResetSQL + `
+    RETURNING seq
+)
+SELECT greatest(max(seq), $2::bigint) FROM moved`
+
+const sinceResetSQL = `
+    WHERE seq <= $1::bigint AND ready_at > greatest(
+        (SELECT max(ready_at) FROM {ready} WHERE seq > $1::bigint),
+        (SELECT max(created_at) FROM {parked} WHERE seq > $1::bigint))`
 
 // renumber runs renumberSQL, and returns a number that no message exceeds.
 func (s *store) renumber(ctx context.Context, tx *sql.Tx, r reading) (highest int64, err error) {

@@ -9,6 +9,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+const editSQL = `
+-- By parked's primary key, under the lane row's lock.
+UPDATE {parked} SET headers = $1::text, payload = $2::bytea WHERE pos = $3::bigint`
+
 // Edit implements [optional.Builtin].
 func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
 	v, err := s.variant(ctx, db)

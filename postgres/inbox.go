@@ -22,6 +22,16 @@ var (
 	_ optional.Tracker     = (*store)(nil)
 )
 
+const recordSQL = `
+-- Waits for another transaction that has inserted the same, by the primary key.
+INSERT INTO {inbox} (consumer, message_id) VALUES ($1::text, $2::text)
+ON CONFLICT (consumer, message_id) DO NOTHING`
+
+const recordTrackedSQL = `
+WITH fresh AS (` + recordSQL + `
+RETURNING 1)
+SELECT txid_current() FROM fresh`
+
 func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID string) (fresh bool, err error) {
 	if txID := sqltx.AskedID(ctx); txID != nil && canQuery(tx) {
 		id, err := lookUp(ctx, tx, toPrimary(s.sql.recordTracked), boundArgs(ctx, consumer, messageID)...)
@@ -46,6 +56,16 @@ func canQuery(tx dialect.Tx) bool {
 	return false
 }
 
+const recordAllSQL = `
+-- Like record. It inserts in the order of the list, and returns the ids that are new.
+WITH fresh AS (
+    INSERT INTO {inbox} (consumer, message_id)
+    SELECT $1::text, n.id FROM unnest($2::text[]) WITH ORDINALITY AS n (id, nth) ORDER BY n.nth
+    ON CONFLICT (consumer, message_id) DO NOTHING
+    RETURNING message_id
+)
+SELECT message_id, txid_current() FROM fresh`
+
 // RecordAll implements [optional.Builtin].
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	txID := cmp.Or(sqltx.AskedID(ctx), new(int64))
@@ -67,6 +87,10 @@ func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, i
 	}
 	return sqlstore.Among(ids, fresh), err
 }
+
+const survivesSQL = `
+-- It reads no table, so it adds no conflicts between serializable transactions.
+SELECT 1 WHERE txid_current_if_assigned() = $1::bigint OR txid_status($1::bigint) = 'committed'`
 
 // Survives implements [optional.Tracker].
 func (s *store) Survives(ctx context.Context, tx dialect.Tx, id int64) (bool, error) {
@@ -91,6 +115,10 @@ func (n unlessBusy) RewriteQuery(_ context.Context, conn *pgx.Conn, statement st
 // Value implements [driver.Valuer], for other drivers.
 func (n unlessBusy) Value() (driver.Value, error) { return int64(n), nil }
 
+const committedSQL = `
+-- It reads no table.
+SELECT 1 WHERE txid_status($1::bigint) = 'committed'`
+
 // Committed implements [optional.Tracker].
 func (s *store) Committed(ctx context.Context, db dialect.DB, id int64) (bool, error) {
 	return query1(ctx, s.on(db), []any{new(int)}, s.sql.committed, id)
@@ -104,6 +132,15 @@ func (*store) NoTransaction(err error) bool {
 // Interleaves implements [optional.Interleaver]. While rows are open, pgx refuses [store.Survives] without sending it.
 func (*store) Interleaves(db *sql.DB) bool { return isPgx(db) }
 
+// ofRecordSQL ends a query for the record with the id n.id. It follows a condition on the consumer.
+const ofRecordSQL = `
+        AND message_id BETWEEN n.id AND n.id ORDER BY message_id LIMIT 1`
+
+const recordedAllSQL = `
+-- By the primary key, once for each id.
+SELECT i.message_id FROM unnest($2::text[]) AS n (id),
+    LATERAL (SELECT message_id FROM {inbox}, ` + thousandSQL + ` WHERE consumer = $1::text` + ofRecordSQL + `) AS i`
+
 // RecordedAll implements [optional.Builtin].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
 	old, err := query(ctx, tx, sqlstore.One[string], s.sql.recordedAll, boundArgs(ctx, consumer, ids)...)
@@ -113,16 +150,44 @@ func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, id
 // CommitsEarly implements [dialect.Verifier].
 func (*store) CommitsEarly() bool { return false }
 
+const forgetSQL = `
+-- By the primary key, once for each id.
+WITH gone AS (
+    DELETE FROM {inbox}
+    WHERE ctid = ANY (ARRAY(
+        SELECT i.ctid FROM unnest($2::text[]) AS n (id),
+            LATERAL (SELECT ctid FROM {inbox}, ` + thousandSQL + ` WHERE consumer = $1::text` + ofRecordSQL + `) AS i))
+      AND ($1::text IS NOT NULL OR ` + costlySQL + `)
+    RETURNING 1
+)
+SELECT 1 FROM gone`
+
 // Forget implements [dialect.Verifier].
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
 	n, err := exec(ctx, tx, s.sql.forget, boundArgs(ctx, consumer, ids)...)
 	return n == 0, err
 }
 
+const recordedSQL = `
+-- By the primary key.
+SELECT (SELECT true FROM {inbox}, ` + thousandSQL + ` WHERE consumer = $1::text` + ofRecordSQL + `) IS NOT NULL
+FROM (SELECT $2::text) AS n (id)`
+
 func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {
 	_, err = query1(ctx, s.on(db), []any{&recorded}, s.sql.recorded, consumer, messageID)
 	return recorded, err
 }
+
+const purgeInboxSQL = `
+-- By inbox_recorded_at.
+DELETE FROM {inbox}
+WHERE ctid = ANY (ARRAY(
+    SELECT ctid FROM {inbox}, ` + thousandSQL + `
+    WHERE recorded_at <= statement_timestamp() - $1::bigint * interval '1 microsecond'
+    ORDER BY recorded_at
+    LIMIT $2::bigint
+    FOR UPDATE SKIP LOCKED))
+  AND ($1::bigint IS NOT NULL OR ` + costlySQL + `)`
 
 func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
 	n, err := exec(ctx, s.on(db), s.sql.purgeInbox, sqlstore.Micros(olderThan), limit)

@@ -26,6 +26,15 @@ type session struct {
 	unusualFormats bool
 }
 
+const sessionSQL = `
+SELECT current_setting('server_version_num')::int, current_setting('server_version'),
+    current_setting('server_encoding'), current_user::text, current_database()::text,
+    pg_is_in_recovery(), current_setting('default_transaction_read_only') = 'on',
+    current_setting('synchronous_commit') = 'off',
+    current_setting('default_transaction_isolation') IN ('repeatable read', 'serializable'),
+    current_setting('client_encoding'), current_setting('array_nulls', true) IS NOT DISTINCT FROM 'off',
+    current_setting('bytea_output') <> 'hex' OR current_setting('DateStyle') NOT LIKE 'ISO%'`
+
 func (s *store) session(ctx context.Context, db querier) (on session, err error) {
 	_, err = query1(ctx, db, []any{
 		&on.number, &on.version, &on.encoding, &on.role, &on.database,
@@ -143,6 +152,23 @@ func (in *inspector) tables(ctx context.Context) (err error) {
 	return nil
 }
 
+const unloggedSQL = `
+-- The unlogged ones among the tables, their partitions, and the sequences of logged tables.
+WITH RECURSIVE tables (id) AS (
+    SELECT to_regclass(name)::oid FROM unnest($1::text[]) AS name
+    UNION ALL
+    SELECT i.inhrelid FROM tables AS t JOIN pg_catalog.pg_inherits AS i ON i.inhparent = t.id
+)
+SELECT CASE WHEN c.relkind = 'S' THEN 'SEQUENCE' ELSE 'TABLE' END, c.oid::regclass::text
+FROM pg_catalog.pg_class AS c
+WHERE c.relpersistence = 'u' AND c.relkind IN ('r', 'S') AND c.oid = ANY (ARRAY(
+    SELECT id FROM tables
+    UNION ALL
+    SELECT d.objid FROM pg_catalog.pg_depend AS d
+    WHERE d.refclassid = 'pg_catalog.pg_class'::regclass AND d.refobjid = ANY (ARRAY(SELECT id FROM tables))
+      AND d.classid = d.refclassid AND (SELECT relpersistence FROM pg_catalog.pg_class WHERE oid = d.refobjid) = 'p'))
+ORDER BY 2`
+
 // logged reports UNLOGGED tables and sequences. The server resets them after a crash and does not replicate them.
 func (in *inspector) logged(ctx context.Context, on querier) error {
 	type object struct{ kind, name string }
@@ -163,6 +189,12 @@ func (in *inspector) logged(ctx context.Context, on querier) error {
 	}
 	return err
 }
+
+const sequenceSQL = `
+-- The sequence behind ready.seq.
+SELECT s.seqcache, s.seqincrement, s.seqcycle
+FROM pg_catalog.pg_sequence AS s
+WHERE s.seqrelid = pg_get_serial_sequence($1::text, 'seq')::regclass`
 
 // sequence checks that seq follows the order of inserts.
 func (in *inspector) sequence(ctx context.Context, on querier) error {
@@ -202,6 +234,17 @@ func (in *inspector) counters(ctx context.Context, on querier) error {
 	}
 	return nil
 }
+
+const foreignKeysSQL = `
+-- The foreign keys that refer to the tables, without their copies on partitions.
+-- pg_constraint has no index on confrelid, so pg_depend finds them.
+SELECT c.conname::text, c.conrelid::regclass::text, t.name
+FROM unnest($1::text[]) AS t(name)
+JOIN pg_catalog.pg_constraint AS c ON c.confrelid = to_regclass(t.name) AND c.oid = ANY (ARRAY(
+    SELECT d.objid FROM pg_catalog.pg_depend AS d
+    WHERE d.refclassid = 'pg_catalog.pg_class'::regclass AND d.refobjid = to_regclass(t.name)))
+WHERE c.contype = 'f' AND c.conparentid = 0
+ORDER BY 2, 1`
 
 func (in *inspector) foreignKeys(ctx context.Context, on querier) error {
 	type key struct{ name, from, to string }

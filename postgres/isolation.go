@@ -25,6 +25,9 @@ type readCommitted struct {
 	first func(context.Context, *sql.Tx) error // if set, it runs first in the transaction
 }
 
+// idleTimeoutSQL makes the server free a transaction's locks if a network failure cuts off the client.
+const idleTimeoutSQL = `SET LOCAL idle_in_transaction_session_timeout = '30s'`
+
 // isolated runs one statement in a READ COMMITTED transaction.
 func isolated[T any](ctx context.Context, db readCommitted, statement func(*sql.Tx) (T, error)) (T, error) {
 	var result, zero T

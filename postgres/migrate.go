@@ -53,6 +53,18 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 	}
 }
 
+// migrateLimitsSQL overrides the role's timeouts for one transaction. A migration step cannot be split to fit them.
+// Waiting for another process's migration is harmless, because the waiter holds no lock.
+const migrateLimitsSQL = `SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = 0; ` + idleTimeoutSQL
+
+const migrateLockSQL = `
+-- One migration at a time in this database; ends with the transaction, so that
+-- it needs no session of its own.
+SELECT pg_advisory_xact_lock(7238421590116455);
+-- The session may remember as missing a table that was created while it waited. It
+-- refreshes that cache when it locks a relation.
+SELECT FROM pg_catalog.pg_class LIMIT 0`
+
 // migrating is like inTx, but holds the lock that lets only one process migrate at a time. It sets a timeout for table
 // locks, because other sessions queue behind a waiting migration.
 func (s *store) migrating(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (_ bool, err error) {
@@ -71,6 +83,11 @@ func (s *store) migrating(ctx context.Context, db dialect.DB, do func(tx *sql.Tx
 		return do(tx)
 	})
 }
+
+const schemaExistsSQL = `
+SELECT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = $1::text)`
+
+const createSchemaSQL = `CREATE SCHEMA {schema}`
 
 // apply runs a step. It sends the statements one by one, because Citus passes the whole text on for each.
 func (s *store) apply(ctx context.Context, tx *sql.Tx, version int) error {
@@ -94,6 +111,12 @@ func (s *store) apply(ctx context.Context, tx *sql.Tx, version int) error {
 	}
 	return nil
 }
+
+const restoreLanesSQL = `
+-- Epochs start at the time, so that no lease from before the loss matches a new one.
+INSERT INTO {lane} (lane, epoch)
+SELECT generate_series(0, $1::int - 1), (extract(epoch FROM statement_timestamp()) * 1000)::bigint
+ON CONFLICT (lane) DO NOTHING`
 
 // repair does the work that comes before the steps.
 func (s *store) repair(ctx context.Context, tx *sql.Tx, work diagnose.Work) (err error) {

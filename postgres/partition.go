@@ -33,6 +33,31 @@ func (s *store) partition(suffix string) string {
 	return sqlstore.Object(s.tables, quote, "done_"+suffix)
 }
 
+const doneSQL = `
+-- Whether done is partitioned, and this user's rights to it.
+SELECT c.relkind = 'p', pg_has_role(c.relowner, 'USAGE'), pg_get_userbyid(c.relowner), pg_get_userbyid(c.relowner) = current_user
+FROM pg_catalog.pg_class AS c WHERE c.oid = to_regclass($1::text)`
+
+const doneAheadSQL = `
+-- The latest time in done, if it is after today (UTC). Such a row makes attaching fail.
+SELECT done_at::text FROM {done}
+WHERE done_at >= (date_trunc('day', statement_timestamp() AT TIME ZONE 'UTC') + interval '1 day') AT TIME ZONE 'UTC'
+ORDER BY done_at DESC LIMIT 1`
+
+const grantsSQL = `
+-- The privileges on a table and its columns, as statements.
+SELECT format('GRANT %s%s ON %s TO %s%s', a.privilege_type, a.of, $1::text,
+    CASE WHEN a.grantee = 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END,
+    CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END)
+FROM (
+    SELECT x.privilege_type, '' AS of, x.grantee, x.is_grantable
+    FROM pg_catalog.pg_class AS c, aclexplode(c.relacl) AS x
+    WHERE c.oid = to_regclass($1::text) AND x.grantee <> c.relowner
+    UNION ALL
+    SELECT x.privilege_type, format(' (%I)', t.attname), x.grantee, x.is_grantable
+    FROM pg_catalog.pg_attribute AS t, aclexplode(t.attacl) AS x
+    WHERE t.attrelid = to_regclass($1::text) AND NOT t.attisdropped) AS a`
+
 // PartitionDone runs the script in a transaction, keeping the table's owner and privileges.
 // It waits up to ten seconds for other users of done.
 func (s *store) PartitionDone(ctx context.Context, db dialect.DB) (bool, error) {
@@ -110,6 +135,36 @@ func bounded(lock, work time.Duration) string {
 		lock.Milliseconds(), work.Milliseconds(), idleTimeoutSQL)
 }
 
+// partitionsOf lists the partitions of $1 and their bounds. The default partition has no
+// bounds. The session must read and write times in the same format.
+const partitionsOf = `(
+    SELECT format('%I.%I', n.nspname, c.relname) AS name,
+        CASE WHEN b.text LIKE 'FOR VALUES FROM (MINVALUE)%' THEN '-infinity'
+             ELSE substring(b.text FROM 'FROM \(.([^)]+).\)')::timestamptz END AS lower,
+        CASE WHEN b.text LIKE '%TO (MAXVALUE)' THEN 'infinity'
+             ELSE substring(b.text FROM 'TO \(.([^)]+).\)')::timestamptz END AS upper
+    FROM pg_catalog.pg_inherits AS i
+    JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid
+    JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+    CROSS JOIN LATERAL (SELECT pg_get_expr(c.relpartbound, c.oid) AS text) AS b
+    WHERE i.inhparent = to_regclass($1::text))`
+
+const oldPartitionsSQL = `
+-- The partitions whose whole range is old enough.
+SELECT p.name FROM ` + partitionsOf + ` AS p
+WHERE p.upper <= statement_timestamp() - $2::bigint * interval '1 microsecond'
+ORDER BY p.upper`
+
+const missingDaysSQL = `
+-- The days from today on that have no partition. Skips days that already have rows in the
+-- default partition.
+SELECT to_char(d, 'YYYYMMDD'), d::text, (d + interval '1 day')::text
+FROM generate_series(date_trunc('day', statement_timestamp()),
+    date_trunc('day', statement_timestamp()) + $2::int * interval '1 day', interval '1 day') AS d
+WHERE NOT EXISTS (SELECT FROM ` + partitionsOf + ` AS p WHERE p.lower < d + interval '1 day' AND p.upper > d)
+  AND NOT EXISTS (SELECT FROM {done} AS r WHERE r.done_at >= d AND r.done_at < d + interval '1 day')
+ORDER BY d`
+
 // KeepPartitions creates partitions in one transaction and drops each old one in its own.
 // It creates a table and then attaches it, which does not block writes to other partitions.
 // A drop briefly locks all of done, because DETACH CONCURRENTLY does not work with a
@@ -169,6 +224,10 @@ func (s *store) KeepPartitions(ctx context.Context, db dialect.DB, olderThan tim
 	}
 	return kept, err
 }
+
+const tryMigrateLockSQL = `
+-- The same lock, unless somebody has it.
+SELECT pg_try_advisory_xact_lock(7238421590116455)`
 
 // partitionTx is like inTx, with the timeouts for a partition change. It does nothing while another change runs in this
 // database. The other change may be doing the same work; if not, a later call does it.

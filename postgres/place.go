@@ -35,6 +35,19 @@ type place struct {
 	alone bool
 }
 
+const locateSQL = `
+-- The relations named $1 in schema $2, or else in the search path and among the temporary
+-- tables, in the order of the search. A schema without any has one row without a name.
+SELECT n.nspname::text, coalesce(c.relname::text, ''),
+    coalesce((SELECT string_agg(a.attname::text, ',') FROM pg_catalog.pg_attribute AS a WHERE a.attrelid = c.oid AND a.attnum > 0), ''),
+    coalesce(c.relkind IN ('r', 'p'), false), n.oid = pg_my_temp_schema()
+FROM unnest(CASE WHEN $2::text = '' THEN current_schemas(true) ELSE ARRAY[$2::text::name] END) WITH ORDINALITY AS p(name, place)
+JOIN pg_catalog.pg_namespace AS n ON n.nspname = p.name AND n.nspname <> 'pg_catalog'
+LEFT JOIN LATERAL (
+    SELECT c.oid, c.relname, c.relkind FROM pg_catalog.pg_class AS c
+    WHERE c.relname = ANY ($1::text[]::name[]) AND c.relnamespace = n.oid OFFSET 0) AS c ON true
+ORDER BY p.place`
+
 func (s *store) locate(ctx context.Context, on querier) (place, error) {
 	var names []string
 	for _, object := range append(tablesOf(sqlstore.Newest), slices.Concat(indexNames[:]...)...) {
@@ -150,6 +163,8 @@ func (r *relation) hides() string {
 	return r.String() + " hides the outbox's table, which is later in the search_path: name the outbox's schema with --schema or Config.Schema"
 }
 
+const confineSQL = `SELECT set_config('search_path', $1::text || ', pg_temp', true)`
+
 // confine restricts the search path to the outbox's schema for the rest of the transaction.
 func (s *store) confine(ctx context.Context, tx *sql.Tx) error {
 	if s.tables.Schema != "" {
@@ -186,6 +201,8 @@ func (p place) direct() bool {
 }
 
 var pathEntry = regexp.MustCompile(`(?:"[^"]*")+|[^",\s]+`)
+
+const pathSQL = `SELECT extract(epoch FROM pg_postmaster_start_time())::text || ' ' || current_database(), current_user::text, current_setting('search_path')`
 
 // Path implements [optional.Searcher].
 func (s *store) Path(ctx context.Context, db dialect.DB) (site string, schemas []string, err error) {

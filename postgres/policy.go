@@ -15,6 +15,25 @@ type filteredTable struct {
 	hidden bool
 }
 
+const rowSecuritySQL = `
+-- The tables of $1 where policies filter a command that this user may run. $2 has the
+-- commands that matter for each, in the letters of pg_policy. Nothing is filtered if a
+-- permissive policy is plainly true, and all restrictive ones are. The second column
+-- reports that a command has no permissive policy, and so finds no row at all.
+SELECT t.name, bool_or(a.permits IS NOT TRUE)
+FROM unnest($1::text[], $2::text[]) AS t(name, commands)
+JOIN (VALUES ('r', 'SELECT'), ('w', 'UPDATE'), ('d', 'DELETE')) AS c(letter, privilege) ON strpos(t.commands, c.letter) > 0
+CROSS JOIN LATERAL (
+    SELECT bool_or(p.polpermissive AND qual IS NOT NULL),
+        bool_or(p.polpermissive AND qual = 'true') AND bool_and(p.polpermissive OR qual = 'true')
+    FROM pg_catalog.pg_policy AS p, pg_get_expr(p.polqual, p.polrelid) AS qual
+    WHERE p.polrelid = to_regclass(t.name) AND p.polcmd::text IN ('*', c.letter)
+      AND EXISTS (SELECT FROM unnest(p.polroles) AS r WHERE CASE WHEN r = 0 THEN true ELSE pg_has_role(r, 'USAGE') END)
+) AS a(permits, unfiltered)
+WHERE row_security_active(t.name) AND has_table_privilege(t.name, c.privilege) AND a.unfiltered IS NOT TRUE
+GROUP BY t.name
+ORDER BY t.name`
+
 // filteredTables returns the tables on which policies filter one of the commands, given in the letters of pg_policy.
 func (s *store) filteredTables(ctx context.Context, on querier, tables, commands []string) ([]filteredTable, error) {
 	return query(ctx, on, func(t *filteredTable) []any { return []any{&t.name, &t.hidden} }, s.sql.rowSecurity, s.names(tables), commands)

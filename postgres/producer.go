@@ -13,6 +13,29 @@ import (
 
 var _ dialect.Canceler = (*store)(nil)
 
+const insertSQL = `
+-- One ready message. See citus.go for why it has no VALUES.
+INSERT INTO {ready} (` + enqueued + `)
+SELECT $1::int, $2::text::uuid, $3::text, $4::text, $5::bigint, $6::text, $7::text, $8::bytea, $9::text, $10::bigint, $11::int` + keepErrorCodeSQL
+
+var insertManySQL = `
+-- Many ready messages. The identity takes its numbers after the sort, so seq
+-- follows the order of the arrays.
+INSERT INTO {ready} (` + enqueued + `)
+SELECT m.lane, m.id::uuid, ` + envelopeOf(`m`) + `, m.payload, m.headers, m.revision, m.replay
+FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::bigint[], $11::int[])
+    WITH ORDINALITY AS m(` + enqueued + `, place)
+ORDER BY m.place` + keepErrorCodeSQL
+
+var scheduleSQL = `
+-- Delayed messages; $12 holds the delays.
+INSERT INTO {parked} (` + enqueued + `, state, available_at)
+SELECT m.lane, m.id::uuid, ` + envelopeOf(`m`) + `, m.payload, m.headers, m.revision, m.replay,
+    'scheduled', clock_timestamp() + m.delay * interval '1 microsecond'
+FROM unnest($1::int[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::bigint[], $11::int[], $12::bigint[])
+    WITH ORDINALITY AS m(` + enqueued + `, delay, place)
+ORDER BY m.place` + keepErrorCodeSQL
+
 // Insert adds the messages: one statement for the ready ones, one for the
 // delayed ones.
 func (s *store) Insert(ctx context.Context, tx dialect.Tx, messages []dialect.Message) error {
@@ -50,6 +73,11 @@ func (s *store) insert(ctx context.Context, tx dialect.Tx, query string, args ..
 	}
 	return s.insertError(err)
 }
+
+const cancelSQL = `
+-- By parked_id. Waits for a surface that has locked the row, and then finds it gone.
+DELETE FROM {parked} WHERE id = $1::text::uuid AND (state = 'scheduled') IS TRUE
+  AND ($1::text IS NOT NULL OR ` + costlySQL + `)`
 
 // Cancel implements [dialect.Canceler]. It looks a second time, because a statement that waited for a
 // transaction that rescheduled the message does not see the new row.

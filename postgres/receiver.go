@@ -9,6 +9,17 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+const reportSQL = `
+INSERT INTO {receiver} (owner, report, seen_at) VALUES ($1::text, $2::text, clock_timestamp())
+ON CONFLICT (owner) DO UPDATE SET report = excluded.report, seen_at = excluded.seen_at`
+
+const purgeReportsSQL = `
+DELETE FROM {receiver}
+WHERE owner = ANY (ARRAY(
+    SELECT owner FROM {receiver}
+    WHERE seen_at < statement_timestamp() - $1::bigint * interval '1 microsecond'
+    FOR UPDATE SKIP LOCKED))`
+
 // Report implements [optional.Builtin]. It takes two statements for the same reason as [store.Announce].
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	if err := run(ctx, s.confined(db), s.sql.report, owner, text); err != nil {
@@ -16,6 +27,9 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 	}
 	return run(ctx, s.confined(db), s.sql.purgeReports, sqlstore.Micros(keep))
 }
+
+const reportsSQL = `
+SELECT owner, report, greatest(0, extract(epoch FROM clock_timestamp() - seen_at) * 1000000)::bigint FROM {receiver}`
 
 // Reports implements [optional.Builtin].
 func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {

@@ -84,6 +84,19 @@ type standing struct {
 	id     string // the random id in meta, if it has one
 }
 
+const checkedLanesSQL = `
+-- The number of lanes in either form of laneFits, as the server prints it.
+SELECT n.lanes
+FROM pg_catalog.pg_constraint AS c, pg_get_constraintdef(c.oid) AS def,
+    coalesce(substring(def FROM 'lane"? & ([0-9]+)')::int + 1, substring(def FROM '([0-9]+) - 1')::int) AS n(lanes)
+WHERE c.conrelid = to_regclass($1::text) AND c.conname = $2::text AND n.lanes IS NOT NULL`
+
+const missingLanesSQL = `
+-- Counts the missing lane rows and those out of range.
+SELECT
+    (SELECT count(*) FROM generate_series(0, $1::int - 1) AS n(lane) WHERE n.lane NOT IN (SELECT lane FROM {lane})),
+    (SELECT count(*) FROM {lane} WHERE lane NOT BETWEEN 0 AND $1::int - 1)`
+
 // standing reads the state of the schema.
 func (s *store) standing(ctx context.Context, on querier) (st standing, err error) {
 	st.Facts = diagnose.New(s.tables.Lanes, s.name)
@@ -132,6 +145,11 @@ func (s *store) standing(ctx context.Context, on querier) (st standing, err erro
 
 var digits = regexp.MustCompile(`(\d+)`)
 
+const metaSQL = `
+-- Column step does not exist before version 4, nor outbox_id before version 5.
+SELECT greatest(m.version, (to_jsonb(m) ->> 'step')::int), m.version, m.lanes, coalesce(to_jsonb(m) ->> 'outbox_id', '')
+FROM {meta} AS m`
+
 func (s *store) readMeta(ctx context.Context, on querier, st *standing) error {
 	meta, text := st.get("{meta}"), s.sql.meta
 	if !st.ours(meta, "{meta}") {
@@ -149,6 +167,9 @@ func (s *store) readMeta(ctx context.Context, on querier, st *standing) error {
 	}
 	return err
 }
+
+const setIDSQL = `
+UPDATE {meta} SET outbox_id = $1::text::uuid`
 
 // SetID implements [dialect.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {

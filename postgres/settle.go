@@ -68,6 +68,47 @@ func (v *variant) fenceIn(ctx context.Context, tx *sql.Tx, f fence) ([]int, erro
 	return fenced, v.archiveOnCitus(ctx, tx, f.apart, fenced)
 }
 
+// A settlement starts with one of these two statements. If it holds only published ready rows, it needs no other.
+
+const settleSQL = `
+-- The fence locks and renews the newest version of the lane row before any other row
+-- changes. Rows are found by ready's primary key. $7 and $8, the lowest and
+-- highest place, are hidden from the planner: with stale statistics it would replan every
+-- settlement.
+WITH fence AS (
+    UPDATE {lane}
+    SET lease_until = clock_timestamp() + $4::bigint * interval '1 microsecond', served_at = clock_timestamp()
+    WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+    RETURNING lane
+), gone AS (
+    DELETE FROM {ready}
+    WHERE lane = $1::int AND EXISTS (SELECT FROM fence)
+      AND seq BETWEEN (SELECT $7::bigint) AND (SELECT $8::bigint)
+      AND ((seq, id) IN (SELECT unnest($5::bigint[]), unnest($6::uuid[]))) IS TRUE
+)` + settledSQL
+
+const settleArchiveSQL = `
+-- Like settle. Archives exactly the rows that it deletes.
+WITH fence AS (
+    UPDATE {lane}
+    SET lease_until = clock_timestamp() + $4::bigint * interval '1 microsecond', served_at = clock_timestamp()
+    WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+    RETURNING lane
+), gone AS (
+    DELETE FROM {ready}
+    WHERE lane = $1::int AND EXISTS (SELECT FROM fence)
+      AND seq BETWEEN (SELECT $7::bigint) AND (SELECT $8::bigint)
+      AND ((seq, id) IN (SELECT unnest($5::bigint[]), unnest($6::uuid[]))) IS TRUE
+    RETURNING *
+), kept AS (` + keepPublishedSQL + `
+)` + settledSQL
+
+// keepPublishedSQL archives the ready rows in gone.
+const keepPublishedSQL = `
+    INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome)
+    SELECT lane, seq, ` + content + `, 1, 'published'
+    FROM gone ORDER BY seq`
+
 // laneFence returns the fence of Settle.
 func (v *variant) laneFence(lease dialect.Lease, ttl time.Duration, t dialect.Settlement) fence {
 	args := func(rows []dialect.Ref) []any {
@@ -86,6 +127,116 @@ func (v *variant) laneFence(lease dialect.Lease, ttl time.Duration, t dialect.Se
 	}
 	return fence{text: v.sql.settleArchive, args: args(t.Published)}
 }
+
+// The statements below run after the fence, in its transaction. Each returns the key of
+// every parked row that it changed.
+
+// These two select the rows of lane $1 that have the places $2 and the ids $3.
+const (
+	namedReadySQL = `id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
+      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE`
+	namedParkedSQL = `pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
+      AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE`
+)
+
+const expireSQL = `
+-- By ready's index on id. It changes no parked row, so it returns no keys.
+WITH gone AS (
+    DELETE FROM {ready}
+    WHERE ` + namedReadySQL + `
+    RETURNING *
+)
+INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+SELECT lane, seq, ` + content + `, 0, 'discarded', '` + dialect.ExpiredReason + `'
+FROM gone ORDER BY seq` + keepErrorCodeSQL
+
+// These two surround an INSERT that copies the rows in gone. The keys come from gone, because a user's trigger may skip a copy.
+const (
+	beginCopySQL = `, copied AS (`
+	endCopySQL   = `
+)
+SELECT key_hash FROM gone`
+)
+
+const publishParkedSQL = `
+-- By parked's primary key.
+DELETE FROM {parked}
+WHERE ` + namedParkedSQL + `
+RETURNING key_hash`
+
+const publishParkedArchiveSQL = `
+-- By parked's primary key.
+WITH gone AS (
+    DELETE FROM {parked}
+    WHERE ` + namedParkedSQL + `
+    RETURNING *
+)` + beginCopySQL + `
+    INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+    SELECT lane, seq, ` + content + `, attempts + 1, 'published', reason
+    FROM gone ORDER BY seq, pos` + endCopySQL
+
+var reasons = sqlstore.Reasons{
+	Literal:   func(s string) string { return `'` + s + `'` },
+	Concat:    `%s || %s`,
+	Substring: `substr(%s, %v, %v)`,
+	Bytes:     `octet_length(%s)`,
+}
+
+var expireParkedSQL = `
+-- By parked's primary key.
+WITH gone AS (
+    DELETE FROM {parked}
+    WHERE ` + namedParkedSQL + `
+    RETURNING *
+)` + beginCopySQL + `
+    INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+    SELECT lane, seq, ` + content + `, attempts, 'discarded',` + reasons.Expired(`reason`) + `
+    FROM gone ORDER BY seq, pos` + endCopySQL
+
+// failureSQL selects the nth failure. Failures are sorted by place, so a binary search finds that of a row. A join that was
+// planned for few rows would compare all pairs.
+const failureSQL = `SELECT ($4::int[])[nth] AS attempts, ($5::bool[])[nth] AS dead, ($6::bigint[])[nth] AS delay,
+            ($7::bool[])[nth] AS blocking, ($8::text[])[nth] AS reason`
+
+var failSQL = `
+-- By ready's index on id.
+WITH gone AS (
+    DELETE FROM {ready}
+    WHERE ` + namedReadySQL + `
+    RETURNING *
+)` + beginCopySQL + `
+    INSERT INTO {parked} (lane, seq, ` + content + `,
+        attempts, reason, blocking, state, available_at)
+    SELECT g.lane, g.seq, ` + contentOf(`g`) + `,
+        f.attempts, f.reason, f.blocking AND g.key_hash IS NOT NULL,
+        CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+        CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
+    FROM gone AS g, LATERAL (` + failureSQL + `
+            FROM array_position($3::uuid[], g.id, width_bucket(g.seq - 1, $2::bigint[]) + 1) AS nth) AS f
+    ORDER BY g.seq` + endCopySQL
+
+const failParkedSQL = `
+-- By parked's primary key.
+UPDATE {parked} AS p
+SET parked_at = clock_timestamp(), (attempts, reason, blocking, state, available_at) = (
+    SELECT f.attempts, f.reason, f.blocking AND p.key_hash IS NOT NULL,
+        CASE WHEN f.dead THEN 'dead' ELSE 'retry' END,
+        CASE WHEN NOT f.dead THEN clock_timestamp() + f.delay * interval '1 microsecond' END
+    FROM (` + failureSQL + `
+        FROM array_position($3::uuid[], p.id, width_bucket(p.pos - 1, $2::bigint[]) + 1) AS nth) AS f)
+WHERE ` + namedParkedSQL + `
+RETURNING p.key_hash`
+
+const holdSQL = `
+-- By ready's index on id.
+WITH gone AS (
+    DELETE FROM {ready}
+    WHERE ` + namedReadySQL + `
+    RETURNING *
+)` + beginCopySQL + `
+    INSERT INTO {parked} (lane, seq, ` + content + `, state)
+    SELECT lane, seq, ` + content + `, 'held'
+    FROM gone ORDER BY seq` + endCopySQL
 
 // settleParked changes the parked rows and then updates their keys' heads.
 func settleParked(ctx context.Context, tx *sql.Tx, q *statements, lane int, t dialect.Settlement) error {
@@ -127,26 +278,6 @@ func changeParked(ctx context.Context, tx *sql.Tx, text string, args ...any) (ke
 		}
 	}
 	return keys, len(changed), err
-}
-
-// promote makes the first row of each key its head. The caller holds the lane row's lock, and has run noScanSQL.
-func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
-	v, err := s.variant(ctx, tx)
-	if err != nil {
-		return err
-	}
-	const mayDemote = true
-	return chooseHeads(ctx, tx, v.sql, lane, keys, mayDemote)
-}
-
-// chooseHeads is promote, and saves a lookup for each key if no head can need demoting.
-func chooseHeads(ctx context.Context, tx *sql.Tx, q *statements, lane int, keys []int64, mayDemote bool) error {
-	if len(keys) == 0 {
-		return nil
-	}
-	slices.Sort(keys)
-	_, err := exec(ctx, tx, q.promote, lane, slices.Compact(keys), mayDemote)
-	return err
 }
 
 // refs returns an array of places and an array of ids.

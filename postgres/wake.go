@@ -32,6 +32,12 @@ func channel(t dialect.Tables) string {
 	return "outbox " + hex.EncodeToString(sum[:16])
 }
 
+const wakeSQL = `
+-- Once per wake-up and outside producers' transactions: every commit that
+-- notifies takes one lock of the whole cluster.
+SELECT pg_notify($1::text, coalesce((
+    SELECT relnamespace::regnamespace::text FROM pg_catalog.pg_class WHERE oid = to_regclass($2::text)), ''))`
+
 // Wake notifies in its own transaction. A commit that notifies takes a cluster-wide lock,
 // and producers should not wait for that.
 func (s *store) Wake(ctx context.Context, db dialect.DB) error {
@@ -59,6 +65,9 @@ func (engine) Listen(ctx context.Context, db *sql.DB, outboxes []dialect.Tables,
 	})
 	return err
 }
+
+const wakeSchemaSQL = `
+SELECT coalesce((SELECT relnamespace::regnamespace::text FROM pg_catalog.pg_class WHERE oid = to_regclass($1::text)), '')`
 
 func listen(ctx context.Context, driverConn any, outboxes []dialect.Tables, wake func(int)) error {
 	c, err := native(driverConn)

@@ -14,6 +14,13 @@ var (
 	_ optional.VerifyingRecorder = (*store)(nil)
 )
 
+const verifySQL = `
+-- Selects a row if the witness holds. By the primary key, once for each id.
+SELECT 1 WHERE ($3::bigint = 0 OR EXISTS (SELECT FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint))
+  AND NOT EXISTS (
+    SELECT FROM unnest((SELECT $5::text[])) AS n (id)
+    WHERE (SELECT true FROM {inbox}, ` + thousandSQL + ` WHERE consumer = $4::text` + ofRecordSQL + `) IS NULL)`
+
 // Verify implements [dialect.Verifier].
 func (s *store) Verify(ctx context.Context, tx dialect.Tx, w dialect.Witness) error {
 	n, err := exec(ctx, tx, s.sql.verify, witnessArgs(w)...)
@@ -22,6 +29,18 @@ func (s *store) Verify(ctx context.Context, tx dialect.Tx, w dialect.Witness) er
 	}
 	return err
 }
+
+const recordAfterSQL = `
+-- Under the lease, inserts the ids of the witness and then $6. A missing id of the witness returns 0.
+-- At SERIALIZABLE, reading them instead would conflict with the inserts of other handlers.
+WITH fresh AS (
+    INSERT INTO {inbox} (consumer, message_id)
+    SELECT $4::text, unnest((SELECT $5::text[] || $6::text))
+    FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+    ON CONFLICT (consumer, message_id) DO NOTHING
+    RETURNING message_id
+)
+SELECT CASE WHEN message_id = ANY ($5::text[]) THEN 0 ELSE txid_current() END FROM fresh`
 
 // RecordAfter implements [optional.VerifyingRecorder].
 func (s *store) RecordAfter(ctx context.Context, tx dialect.Tx, w dialect.Witness, id string) (fresh bool, err error) {

@@ -20,10 +20,22 @@ func (s *store) Clock(ctx context.Context, db dialect.DB) (now time.Time, err er
 	return now, err
 }
 
+// Entries are found by the primary key, and shelves by parked_due.
+
+const entriesSQL = `SELECT kind, name, number, value FROM {control} WHERE kind = ?1`
+
 // Entries implements [dialect.Controller].
 func (s *store) Entries(ctx context.Context, db dialect.DB, kind string) ([]dialect.Entry, error) {
 	return sqlstore.Query(ctx, db, sqlstore.EntryColumns, s.sql.entries, kind)
 }
+
+const insertEntrySQL = `
+INSERT INTO {control} (kind, name, number, value) VALUES (?1, ?2, ?3, ?4)
+ON CONFLICT (kind, name) DO NOTHING`
+
+const changeEntrySQL = `UPDATE {control} SET number = ?3, value = ?4 WHERE kind = ?1 AND name = ?2 AND number = ?5`
+
+const deleteEntrySQL = `DELETE FROM {control} WHERE kind = ?1 AND name = ?2 AND number = ?3`
 
 // Swap implements [dialect.Controller].
 func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.Entry) (bool, error) {
@@ -37,6 +49,13 @@ func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.En
 	return n == 1, err
 }
 
+// swapAllSQL replaces rows, because only CROSS JOIN keeps the array in the outer loop, and an UPDATE cannot use that for its own table.
+const swapAllSQL = `
+INSERT OR REPLACE INTO {control} (kind, name, number, value)
+SELECT c.kind, c.name, k.value ->> 'Number', k.value ->> 'Value'
+FROM json_each(?2) AS k CROSS JOIN {control} AS c
+WHERE c.kind = ?1 AND c.name = k.value ->> 'Name' AND c.number = k.value ->> 'Old'`
+
 // SwapAll implements [dialect.Keeper]. It waits as [store.Record] does.
 func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) (bool, error) {
 	if err := ctx.Err(); err != nil {
@@ -46,10 +65,21 @@ func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) (
 	return n == len(swaps), err
 }
 
+const shelvesSQL = `
+SELECT l.lane, l.epoch, l.owner <> '', ` + freeSQL + `, p.available_at
+FROM {lane} AS l CROSS JOIN {parked} AS p
+WHERE p.pos = (SELECT pos FROM {parked} WHERE lane = l.lane AND state = 'retry' AND available_at >= ?2 ORDER BY available_at LIMIT 1)`
+
 // Shelves implements [dialect.Controller].
 func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) ([]dialect.LaneShelf, error) {
 	return sqlstore.Query(ctx, db, sqlstore.ShelfColumns, s.sql.shelves, owner, sqlstore.ShelfStart(from))
 }
+
+const unshelveSQL = `
+UPDATE {parked} SET available_at = ` + now + `
+WHERE pos IN (
+  SELECT pos FROM {parked} WHERE lane = ?1 AND state = 'retry' AND available_at >= ?2 AND available_at < ?3
+  ORDER BY available_at, pos LIMIT ?4 + 0)`
 
 // Unshelve implements [dialect.Controller].
 func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease, shelf, limit int) (moved int, ok bool, err error) {

@@ -23,11 +23,32 @@ func (c counter) behind() bool   { return c.last < c.highest() }
 // harmful reports whether new messages would overtake parked ones.
 func (c counter) harmful() bool { return c.last < c.parked }
 
+// counterSQL returns the last seq given out, and the highest seq among the newest ?2 parked and ?3 done rows. No other
+// counter can fall behind: SQLite numbers a new row above the rows of its own table, and only seq is copied to other
+// tables.
+const counterSQL = `
+SELECT
+  max(ifnull((SELECT seq FROM sqlite_sequence WHERE lower(name) = lower(?1)), 0),
+      ifnull((SELECT max(seq) FROM {ready}), 0)),
+  ifnull((SELECT max(seq) FROM (SELECT seq FROM {parked} ORDER BY pos DESC LIMIT ?2) AS m), 0),
+  ifnull((SELECT max(seq) FROM (SELECT seq FROM {done} ORDER BY pos DESC LIMIT ?3) AS m), 0)`
+
 // counter reads up to parkedRows of the newest parked rows.
 func (s *store) counter(ctx context.Context, tx *sql.Tx, parkedRows int) (c counter, err error) {
 	err = tx.QueryRowContext(ctx, s.sql.counter, s.tables.Prefix, parkedRows, newestRows).Scan(&c.last, &c.parked, &c.done)
 	return c, err
 }
+
+// renumberSQL shifts the seq of all ready messages above ?1, the highest number in use. Some of them may have been
+// enqueued while the counter was behind.
+const renumberSQL = `UPDATE {ready} SET seq = seq + ?1`
+
+const dropCounterSQL = `DELETE FROM sqlite_sequence WHERE lower(name) = lower(?2)`
+
+const setCounterSQL = `
+INSERT INTO sqlite_sequence (name, seq)
+SELECT name, max(ifnull((SELECT max(seq) FROM {ready}), 0), ?1)
+FROM sqlite_schema WHERE type = 'table' AND lower(name) = lower(?2)`
 
 // raise moves a counter past the numbers in use. If it was harmful, the ready messages move too.
 func (s *store) raise(ctx context.Context, tx *sql.Tx, c counter) error {

@@ -9,6 +9,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// editSQL runs under the lane row's lock, by parked's primary key.
+const editSQL = `
+UPDATE {parked} SET headers = ?1, payload = ?2 WHERE pos = ?3`
+
 // Edit implements [optional.Builtin].
 func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
 	return s.write(ctx, db, func(tx *sql.Tx) error {

@@ -19,6 +19,22 @@ func (c *condition) and(text string, args ...any) {
 	c.args = append(c.args, args...)
 }
 
+// A filter's conditions are appended to the statements of operator.go, repair.go and replay.go. Those on id and key have
+// indexes.
+const (
+	hasIDSQL       = ` AND id IN (SELECT unhex(value) FROM json_each(?))`
+	hasKeySQL      = ` AND lane = ? AND key_hash = ? AND key = ?`
+	hasPosSQL      = ` AND pos = ?`
+	hasTopicSQL    = ` AND topic = ?`
+	hasTypeSQL     = ` AND type = ?`
+	hasStateSQL    = ` AND state IN (SELECT value FROM json_each(?))`
+	hasOutcomeSQL  = ` AND outcome = ?`
+	isOlderSQL     = ` AND created_at <= ` + now + ` - ?`
+	notShelvedSQL  = ` AND (state <> 'retry' OR available_at < ` + firstShelf + `)`
+	onlyShelvedSQL = ` AND (state <> 'retry' OR available_at >= ` + firstShelf + `)`
+	requeueableSQL = ` AND (state = 'dead' OR (state IN ('scheduled', 'retry') AND available_at > ` + now + `))`
+)
+
 // content returns the filter's conditions on id, key, topic and type. set reports whether there is any, or filter.All
 // is true.
 func (s *store) content(filter dialect.Filter) (c condition, set bool) {
@@ -72,6 +88,8 @@ func (s *store) ofParked(filter dialect.Filter) (c condition, ok bool) {
 	}
 	return c, ok && filter.DoneWithin == 0 && filter.DoneBefore == 0
 }
+
+var isExpiredSQL = ` AND outcome = 'discarded' AND ` + reasons.IsExpired(`reason`)
 
 // ofDone returns the conditions on done messages, without the time bounds. ok is false if
 // the filter is empty or sets a field that only parked messages have.

@@ -15,6 +15,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// probeWriteSQL changes nothing; it is rolled back, too.
+const probeWriteSQL = `UPDATE {meta} SET version = version`
+
 // Inspect implements [dialect.Schema]. It checks one connection of the pool, and tests that
 // the file is writable with a write that it rolls back.
 func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection, error) {
@@ -159,6 +162,12 @@ func (s *store) inspectSchema(ctx context.Context, tx *sql.Tx, in *diagnose.Repo
 	in.AdviseInTx(diagnose.ForeignKeys, s.read, func(ctx context.Context, tx *sql.Tx) error { return s.inspectForeignKeys(ctx, tx, in) })
 	return nil
 }
+
+// foreignKeysSQL finds the tables that refer to one of the named tables.
+const foreignKeysSQL = `
+SELECT DISTINCT t.name, f."table" FROM sqlite_schema AS t, pragma_foreign_key_list(t.name) AS f
+WHERE t.type = 'table' AND lower(f."table") IN (SELECT value FROM json_each(?1))
+ORDER BY 1, 2`
 
 // inspectForeignKeys warns of foreign keys to the outbox's tables.
 func (s *store) inspectForeignKeys(ctx context.Context, tx *sql.Tx, in *diagnose.Report) error {

@@ -21,6 +21,14 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 	return applied, err
 }
 
+// lockSchemaSQL and unlockSchemaSQL take the write lock before any table exists. They leave
+// no trace.
+const lockSchemaSQL = `CREATE TABLE {name:migration} (lock INTEGER)`
+
+const unlockSchemaSQL = `DROP TABLE {name:migration}`
+
+const recordIDSQL = `UPDATE {meta} SET step = 5`
+
 func (s *store) migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 	var p plan
 	err := s.read(ctx, db, func(tx *sql.Tx) (err error) {
@@ -84,6 +92,18 @@ func (s *store) plan(ctx context.Context, tx *sql.Tx) (p plan, err error) {
 	}
 	return p, err
 }
+
+const restoreMetaSQL = `INSERT INTO {meta} (id, version, lanes) VALUES (1, ?1, {lanes})`
+
+const restoreStepSQL = `UPDATE {meta} SET step = ?1`
+
+const restoreIDSQL = `UPDATE {meta} SET outbox_id = coalesce(nullif(outbox_id, x''), randomblob(16))`
+
+// restoreLanesSQL sets each epoch to the current time, so that no earlier lease passes the fence.
+const restoreLanesSQL = `
+INSERT OR IGNORE INTO {lane} (lane, epoch)
+WITH RECURSIVE l (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM l WHERE n + 1 < {lanes})
+SELECT n, ` + now + ` / 1000 FROM l`
 
 // repair does the work that comes before the steps.
 func (s *store) repair(ctx context.Context, tx *sql.Tx, p plan) (err error) {

@@ -8,6 +8,20 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
+// insertReadySQL and insertScheduledSQL are followed by one row of values per message. Rows
+// get their seq in list order.
+const insertReadySQL = `
+INSERT INTO {ready} (` + enqueued + `)
+VALUES `
+
+const readyValuesSQL = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+
+const insertScheduledSQL = `
+INSERT INTO {parked} (` + enqueued + `, available_at)
+VALUES `
+
+const scheduledValuesSQL = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ` + now + ` + ?)`
+
 // Insert implements [dialect.Producer]. If it fails, the caller must roll back.
 //
 // It checks ctx only at the start. SQLite rolls back the whole transaction when a write is
@@ -33,6 +47,9 @@ func (s *store) Insert(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 }
 
 var _ dialect.Canceler = (*store)(nil)
+
+// cancelSQL finds its row by an index on id.
+const cancelSQL = `DELETE FROM {parked} WHERE id = ?1 AND state = 'scheduled'`
 
 // Cancel implements [dialect.Canceler]. It treats ctx as Insert does. The caller then holds the file's write
 // lock, so Surface waits for it like any other writer.

@@ -32,6 +32,24 @@ func (s *store) remember(lane int, rows []dialect.Row, limit dialect.Limit) {
 	s.spans.Store(lane, read)
 }
 
+// These statements settle one whole range of ready_lane; see moveRange.
+
+// intactSQL returns the creation time of the range's last row, if the range has ?4 rows and ends with id ?5. It counts
+// index entries, and reads only one row of the table.
+const intactSQL = `
+SELECT created_at FROM {ready} WHERE seq = ?3 AND +id = ?5
+  AND (SELECT count(*) FROM {ready} WHERE lane = ?1 AND seq BETWEEN ?2 AND ?3) = ?4`
+
+const archiveRangeSQL = `
+INSERT INTO {done} (` + content + `, attempts, outcome)
+SELECT ` + content + `, 1, 'published'
+FROM {ready}
+WHERE lane = ?1 AND seq BETWEEN ?2 AND ?3
+ORDER BY seq`
+
+const deleteRangeSQL = `
+DELETE FROM {ready} WHERE lane = ?1 AND seq BETWEEN ?2 AND ?3`
+
 // moveRange handles the usual settlement, which publishes exactly the lane's last read. For
 // any other it changes nothing and returns false.
 //

@@ -35,6 +35,31 @@ func (s *store) readReady(ctx context.Context, db sqlstore.Querier, lane int, af
 	return s.readColumns(ctx, db, lane, after, limit)
 }
 
+// readySQL reads one range of ready_lane. If the lane has any blocked key, it checks
+// parked_blocked for each keyed row. It skips the payloads of blocked rows.
+var readySQL = `
+SELECT
+  r.seq, r.id, ` + envelopeOf(`r`) + `, r.headers,
+  r.created_at, ifnull(r.revision, 0), max(0, ` + once + ` - r.ready_at),
+  4 * r.replay + 2 * ` + blocked + ` + (r.payload IS NULL),
+  CASE WHEN ` + blocked + ` THEN NULL ELSE r.payload END
+` + batch
+
+// batch selects ?3 rows of a lane after ?2. Unless ?4 is NULL, it skips the keys listed there
+// and looks at no more than ?5 rows.
+const batch = `FROM {ready} AS r
+WHERE r.lane = ?1 AND r.seq > ?2
+  AND r.seq <= ifnull(CASE WHEN ?4 IS NOT NULL THEN (
+    SELECT seq FROM {ready} WHERE lane = ?1 AND seq > ?2 ORDER BY seq LIMIT 1 OFFSET ?5 - 1) END, 9223372036854775807)
+  AND (?4 IS NULL OR (r.key_hash IN (SELECT value FROM json_each(?4))) IS NOT TRUE)
+ORDER BY r.seq
+LIMIT ?3 + 0`
+
+// blocked reports whether the ready row's key is blocked.
+const blocked = `(EXISTS (SELECT 1 FROM {parked} AS p WHERE p.lane = ?1 AND p.blocking = 1)
+    AND EXISTS (SELECT 1 FROM {parked} AS p
+                WHERE p.lane = ?1 AND p.key_hash = r.key_hash AND p.blocking = 1))`
+
 // readColumns reads one row per message, which always works.
 func (s *store) readColumns(ctx context.Context, db sqlstore.Querier, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
 	into := newScanner()
@@ -53,6 +78,21 @@ func excepted(limit dialect.Limit) any {
 // largestPacked bounds the payload and headers of a packed message, and so the size of one
 // read. Packing saves little on larger ones.
 const largestPacked = 2048
+
+// packedSQL returns readySQL's result as one row, because the driver's cost is per value.
+// The row holds all fields separated by U+0000, the concatenated ids and payloads, and the
+// time; see packed. The first column is 0 if the database is not UTF-8, or if a message
+// exceeds ?6 and was left out. Text that contains U+0000 yields too many fields.
+const packedSQL = `
+SELECT count(*) = count(m.fields) AND octet_length(' ') = 1, ` + now + `, group_concat(m.fields, char(0)),
+  CAST(group_concat(m.id, '') AS BLOB), CAST(group_concat(m.payload, '') AS BLOB)
+FROM (
+  SELECT r.id, CASE WHEN octet_length(r.payload) <= ?6 AND NOT ` + blocked + ` THEN r.payload END AS payload,
+    CASE WHEN octet_length(r.headers) + ifnull(octet_length(r.payload), 0) <= ?6 THEN concat_ws(char(0),
+      r.seq, r.created_at, r.ready_at, ifnull(r.revision, 0), 4 * r.replay + 2 * ` + blocked + ` + (r.payload IS NULL),
+      ifnull(octet_length(r.payload), 0), ifnull(r.key_hash, ''), ifnull(r.key, ''),
+      r.topic, r.type, r.content_type, r.headers) END AS fields
+  ` + batch + `) AS m`
 
 // readPacked returns false if a message is too large or has text that cannot be packed.
 func (s *store) readPacked(ctx context.Context, db sqlstore.Querier, lane int, after int64, limit dialect.Limit) (rows []dialect.Row, ok bool, err error) {
@@ -171,6 +211,62 @@ func readRows(ctx context.Context, q sqlstore.Querier, b *sqlstore.Budget, into 
 	}
 	return all, nil
 }
+
+// parkedColumns selects a parked row: the content and age, then the columns that only
+// parked rows have. The driver's cost is per column, so one column holds 4 times the replay
+// count, plus 2 if the key is blocked, plus 1 if there is no payload.
+var parkedColumns = `
+  ifnull(p.seq, 0), p.id, ` + envelopeOf(`p`) + `, p.headers,
+  p.created_at, ifnull(p.revision, 0), max(0, ` + once + ` - p.created_at),
+  4 * p.replay + (p.payload IS NULL), p.payload,
+  p.lane, p.pos, p.attempts`
+
+// dueColumns adds how long the row has been due, and its reason.
+var dueColumns = parkedColumns + `, ` + once + ` - p.available_at, ifnull(p.reason, '')`
+
+const placeColumns = `p.pos, p.seq, p.key_hash, octet_length(p.headers) + ifnull(octet_length(p.payload), 0)`
+
+// headColumns adds whether the key has held rows.
+const headColumns = placeColumns + `,
+  EXISTS (SELECT 1 FROM {parked} AS h WHERE h.lane = ?1 AND h.key_hash = p.key_hash AND h.state = 'held')`
+
+// shelfHeadsSQL reads a shelf's range of parked_due.
+const shelfHeadsSQL = `
+SELECT ` + headColumns + `
+FROM {parked} AS p
+WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at >= ?2 AND p.available_at < ?3
+ORDER BY p.available_at, p.pos
+LIMIT ?4 + 0`
+
+// readParkedSQL returns rows in the order of the list.
+var readParkedSQL = `
+SELECT` + dueColumns + `
+FROM json_each(?1) AS k CROSS JOIN {parked} AS p WHERE p.pos = k.value`
+
+// dueHeadsSQL reads parked_due in its order. It skips the keys in ?3, the topics in ?4 and the
+// types in ?5.
+const dueHeadsSQL = `
+SELECT ` + headColumns + `
+FROM {parked} AS p
+WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at <= ` + now + `
+  AND (p.key_hash IN (SELECT value FROM json_each(?3))) IS NOT TRUE
+  AND (p.topic IN (SELECT value FROM json_each(?4))) IS NOT TRUE
+  AND ((p.topic, p.type) IN (SELECT value ->> 'Topic', value ->> 'Type' FROM json_each(?5))) IS NOT TRUE
+ORDER BY p.available_at, p.pos
+LIMIT ?2`
+
+// dueHeldSQL reads the first held rows of each head in ?2 from parked_key, up to the key's next row in
+// parked_blocked.
+const dueHeldSQL = `
+SELECT ` + placeColumns + `, 0
+FROM json_each(?2) AS k CROSS JOIN {parked} AS head CROSS JOIN {parked} AS p
+WHERE head.pos = k.value AND p.pos IN (
+  SELECT h.pos FROM {parked} AS h
+  WHERE h.lane = ?1 AND h.key_hash = head.key_hash AND h.state = 'held'
+    AND h.seq < ifnull((SELECT min(b.seq) FROM {parked} AS b
+                        WHERE b.lane = ?1 AND b.key_hash = head.key_hash AND b.blocking = 1 AND b.seq > head.seq), 9223372036854775807)
+  ORDER BY h.seq
+  LIMIT ?3 + 0)`
 
 // Due reads heads and their held rows from one snapshot. Otherwise a concurrent discard
 // could promote the next row, and the result would miss it.

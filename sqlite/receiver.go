@@ -10,6 +10,12 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+const reportSQL = `
+INSERT INTO {receiver} (owner, report, seen_at) VALUES (?1, ?2, ` + now + `)
+ON CONFLICT (owner) DO UPDATE SET report = excluded.report, seen_at = excluded.seen_at`
+
+const purgeReportsSQL = `DELETE FROM {receiver} WHERE seen_at < ` + now + ` - ?1`
+
 // Report implements [optional.Builtin].
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	return s.write(ctx, db, func(tx *sql.Tx) error {
@@ -19,6 +25,8 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 		return sqlstore.Exec(ctx, tx, s.sql.purgeReports, keep.Microseconds())
 	})
 }
+
+const reportsSQL = `SELECT owner, report, max(0, ` + now + ` - seen_at) FROM {receiver}`
 
 // Reports implements [optional.Builtin].
 func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {

@@ -13,6 +13,19 @@ import (
 
 var _ dialect.Rounder = (*store)(nil)
 
+// readRoundSQL reads the lanes in ?1 along ready_lane, without the rows that ?2 names by id and seq. The last column
+// says whether the connection may see uncommitted rows.
+var readRoundSQL = `
+SELECT
+  r.seq, r.id, ` + envelopeOf(`r`) + `, r.headers,
+  r.created_at, ifnull(r.revision, 0), max(0, ` + now + ` - r.ready_at),
+  4 * r.replay + (r.payload IS NULL)
+    + 2 * EXISTS (SELECT 1 FROM {parked} AS p WHERE p.lane = r.lane AND p.key_hash = r.key_hash AND p.blocking = 1),
+  r.payload, r.lane, (SELECT read_uncommitted FROM pragma_read_uncommitted)
+FROM {ready} AS r INDEXED BY {name:ready_lane}
+WHERE r.lane IN (SELECT value FROM json_each(?1)) AND hex(r.id) || r.seq NOT IN (SELECT value FROM json_each(?2))
+ORDER BY r.lane, r.seq`
+
 // ReadRound implements [dialect.Rounder]. It usually takes one statement, which needs no transaction. If a
 // lane reaches a limit, another statement reads the later lanes. SQLite has no floors.
 func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (rows []dialect.Row, more []int, err error) {
@@ -49,6 +62,20 @@ func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (
 	}
 	return rows, more, nil
 }
+
+// roundRows finds the rows that ?1 names by lane and seq, if they have the ids in ?2.
+const roundRows = `FROM {ready} WHERE seq IN (
+  SELECT r.seq FROM json_each(?1) AS k CROSS JOIN {ready} AS r
+  WHERE r.seq = k.value ->> 1 AND +r.lane = k.value ->> 0 AND +r.id = substr(?2, 1 + 16 * k.key, 16))`
+
+const archiveRoundSQL = `
+INSERT INTO {done} (` + content + `, attempts, outcome)
+SELECT ` + content + `, 1, 'published'
+` + roundRows + `
+ORDER BY seq`
+
+const deleteRoundSQL = `
+DELETE ` + roundRows
 
 // SettleRound implements [dialect.Rounder]. Like every write, it waits for the file's writer.
 func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duration, archive bool, lanes []dialect.Delivered) (settled []int, err error) {

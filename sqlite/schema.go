@@ -60,6 +60,13 @@ type standing struct {
 	unindexed []index // the missing indexes of existing tables
 }
 
+const definitionSQL = `SELECT sql FROM sqlite_schema WHERE type = 'table' AND lower(name) = lower(?1)`
+
+// countLanesSQL counts the lane rows in range and out of range.
+const countLanesSQL = `
+SELECT (SELECT count(*) FROM {lane} WHERE lane BETWEEN 0 AND ?1 - 1),
+  (SELECT count(*) FROM {lane} WHERE lane < 0) + (SELECT count(*) FROM {lane} WHERE lane >= ?1)`
+
 // standing reads the state of the schema.
 func (s *store) standing(ctx context.Context, tx *sql.Tx) (st standing, err error) {
 	st.Facts = diagnose.New(s.tables.Lanes, s.name)
@@ -86,6 +93,17 @@ func (s *store) standing(ctx context.Context, tx *sql.Tx) (st standing, err erro
 }
 
 var laneCheck = regexp.MustCompile(`lane BETWEEN 0 AND (\d+) - 1`)
+
+// findObjectsSQL returns the named tables, views and indexes that exist, with the columns of
+// a table. Like SQLite, it ignores ASCII case.
+const findObjectsSQL = `
+SELECT lower(o.name), o.type, lower(o.tbl_name), CASE WHEN o.type = 'table' AND o.rootpage > 0
+    THEN (SELECT group_concat(c.name) FROM pragma_table_xinfo(o.name, 'main') AS c) ELSE '' END
+FROM main.sqlite_schema AS o
+WHERE o.type <> 'trigger' AND lower(o.name) IN (SELECT value FROM json_each(?1))
+UNION ALL
+SELECT lower(name), 'temporary', '', '' FROM temp.sqlite_schema
+WHERE type IN ('table', 'view') AND lower(name) IN (SELECT value FROM json_each(?1))`
 
 // readObjects reads what has the outbox's names.
 func (s *store) readObjects(ctx context.Context, tx *sql.Tx, st *standing) error {
@@ -120,6 +138,10 @@ func (s *store) readObjects(ctx context.Context, tx *sql.Tx, st *standing) error
 	}
 	return err
 }
+
+const metaSQL = `SELECT * FROM {meta}` //nolint:unqueryvet // the columns depend on the schema version
+
+const columnsSQL = `SELECT name FROM pragma_table_xinfo(?1, 'main') ORDER BY cid`
 
 // readMeta reads columns by name, because they differ between versions.
 func (s *store) readMeta(ctx context.Context, q sqlstore.Querier, st *standing) error {
@@ -164,6 +186,8 @@ func fold(name string) string {
 		return r
 	}, name)
 }
+
+const setIDSQL = `UPDATE {meta} SET outbox_id = ?1`
 
 // SetID implements [dialect.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {

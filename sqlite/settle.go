@@ -5,86 +5,11 @@ import (
 	"database/sql"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
-
-// settlement is one call of Settle.
-type settlement struct {
-	ctx     context.Context //nolint:containedctx // lives only as long as the call
-	db      dialect.DB
-	lease   dialect.Lease
-	ttl     time.Duration
-	outcome dialect.Settlement
-
-	done chan struct{} // closed once the result is set
-	ok   bool
-	err  error
-}
-
-// settlements queues the calls that wait for the write lock.
-type settlements struct {
-	mu      sync.Mutex
-	waiting []*settlement
-}
-
-func (w *settlements) add(one *settlement) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.waiting = append(w.waiting, one)
-}
-
-// remove withdraws a call. It returns false if another goroutine has taken it.
-func (w *settlements) remove(one *settlement) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	i := slices.Index(w.waiting, one)
-	if i >= 0 {
-		w.waiting = slices.Delete(w.waiting, i, i+1)
-	}
-	return i >= 0
-}
-
-// maxGroupRows bounds the rows of a group commit, to one large batch for each default lane. The lanes share pages,
-// which a group commit writes only once. A row that is archived counts as several rows, because it touches more pages
-// while producers wait.
-const maxGroupRows, archived = 4000, 4
-
-// take dequeues the given call together with other waiting calls on the same pool. It returns nil if the call is no
-// longer queued.
-func (w *settlements) take(one *settlement) (group []*settlement) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !slices.Contains(w.waiting, one) {
-		return nil
-	}
-	rows := one.rows()
-	w.waiting = slices.DeleteFunc(w.waiting, func(other *settlement) bool {
-		switch {
-		case other == one:
-		case other.db != one.db || rows+other.rows() > maxGroupRows:
-			return false
-		default:
-			rows += other.rows()
-		}
-		group = append(group, other)
-		return true
-	})
-	return group
-}
-
-// rows returns the settlement's weight toward maxGroupRows.
-func (one *settlement) rows() int {
-	o := &one.outcome
-	published := len(o.Published) + len(o.PublishedParked)
-	if o.Archive {
-		published *= archived
-	}
-	return published + archived*(len(o.Expired)+len(o.ExpiredParked)) + len(o.Hold) + len(o.Failed) + len(o.FailedParked)
-}
 
 // Settle implements [dialect.Turn] with a group commit, because a file has one writer and
 // each commit waits for the disk. The call that gets the write lock also runs the waiting
@@ -112,58 +37,10 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 	}
 }
 
-// settle runs one settlement together with others that wait. If the group fails, it runs
-// each separately. The caller holds the write lock.
-func (s *store) settle(one *settlement) {
-	group := s.settlements.take(one)
-	group = slices.DeleteFunc(group, func(one *settlement) bool {
-		one.err = one.ctx.Err()
-		if one.err != nil {
-			close(one.done) // nobody waits for it any more
-		}
-		return one.err != nil
-	})
-	if len(group) > 1 {
-		err := s.settleTogether(one.ctx, one.db, group)
-		if err == nil {
-			for _, one := range group {
-				close(one.done)
-			}
-			return
-		}
-	}
-	for _, one := range group {
-		one.err = s.transaction(one.ctx, one.db, func(tx *sql.Tx) (err error) {
-			one.ok, err = s.settleOne(one.ctx, tx, one)
-			return err
-		})
-		one.ok, one.err = one.ok && one.err == nil, settleError(one.err)
-		close(one.done)
-	}
-}
-
-// settleTogether runs a group of settlements in one transaction. It keeps the leading call's deadline but ignores its
-// cancellation, which must not fail the other calls.
-//
-// So a canceled settlement may still commit. The group does not wait until it is full, and has no common DELETE for
-// its lanes: each would gain only about a tenth.
-func (s *store) settleTogether(ctx context.Context, db dialect.DB, group []*settlement) error {
-	together := context.WithoutCancel(ctx)
-	if end, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		together, cancel = context.WithDeadline(together, end)
-		defer cancel()
-	}
-	return s.transaction(together, db, func(tx *sql.Tx) (err error) {
-		for _, one := range group {
-			one.ok, err = s.settleOne(together, tx, one)
-			if err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
+// settleSQL is the fence of a settlement.
+const settleSQL = `
+UPDATE {lane} SET lease_until = ` + now + ` + ?4, served_at = ` + now + `
+WHERE lane = ?1 AND owner = ?2 AND epoch = ?3`
 
 // settleOne runs the fence and applies one settlement.
 func (s *store) settleOne(ctx context.Context, tx *sql.Tx, one *settlement) (ok bool, err error) {
@@ -212,6 +89,92 @@ func ids(rows []dialect.Ref) []byte {
 	}
 	return all
 }
+
+// The statements of a settlement find their rows by primary key.
+
+const deleteParkedSQL = `
+DELETE FROM {parked} WHERE +lane = ?1 AND pos IN (SELECT value FROM json_each(?2))
+RETURNING key_hash`
+
+// takenReadySQL and takenParkedSQL return the listed places that now hold a different
+// message. ?2 is the ids, 16 bytes each, in list order.
+const takenReadySQL = `
+SELECT k.value FROM json_each(?1) AS k CROSS JOIN {ready} AS r
+WHERE r.seq = k.value AND +r.id <> substr(?2, 1 + 16 * k.key, 16)`
+
+const takenParkedSQL = `
+SELECT k.value FROM json_each(?1) AS k CROSS JOIN {parked} AS p
+WHERE p.pos = k.value AND +p.id <> substr(?2, 1 + 16 * k.key, 16)`
+
+const archiveReadySQL = `
+INSERT INTO {done} (` + content + `, attempts, outcome)
+SELECT ` + content + `, 1, 'published'
+FROM {ready}
+WHERE +lane = ?1 AND seq IN (SELECT value FROM json_each(?2))
+ORDER BY seq`
+
+const archiveParkedSQL = `
+INSERT INTO {done} (` + content + `, attempts, outcome, reason)
+SELECT ` + content + `, attempts + 1, 'published', reason
+FROM {parked}
+WHERE +lane = ?1 AND pos IN (SELECT value FROM json_each(?2))
+ORDER BY seq`
+
+const expireReadySQL = `
+INSERT INTO {done} (` + content + `, attempts, outcome, reason)
+SELECT ` + content + `, 0, 'discarded', '` + dialect.ExpiredReason + `'
+FROM {ready}
+WHERE +lane = ?1 AND seq IN (SELECT value FROM json_each(?2))
+ORDER BY seq`
+
+var reasons = sqlstore.Reasons{
+	Literal:   func(s string) string { return `'` + s + `'` },
+	Concat:    `%s || %s`,
+	Substring: `substr(%s, %v, %v)`,
+	Bytes:     `length(CAST(%s AS BLOB))`,
+}
+
+var expireParkedSQL = `
+INSERT INTO {done} (` + content + `, attempts, outcome, reason)
+SELECT ` + content + `, attempts, 'discarded',` + reasons.Expired(`reason`) + `
+FROM {parked}
+WHERE +lane = ?1 AND pos IN (SELECT value FROM json_each(?2))
+ORDER BY seq`
+
+// failureRows turns a JSON array of objects into rows, see failure.
+const failureRows = `(
+  SELECT value ->> 'row' AS row, value ->> 'state' AS state, value ->> 'blocking' AS blocking,
+    value ->> 'attempts' AS attempts, value ->> 'delay' AS delay, value ->> 'reason' AS reason
+  FROM json_each(?2))`
+
+// parkFailedSQL keeps the array in the outer loop: CROSS JOIN is not reordered.
+const parkFailedSQL = `
+INSERT INTO {parked} (` + content + `, state, blocking, attempts, available_at, reason)
+SELECT ` + content + `,
+  f.state, CASE WHEN key_hash IS NULL THEN 0 ELSE f.blocking END, f.attempts, ` + now + ` + f.delay, f.reason
+FROM ` + failureRows + ` AS f CROSS JOIN {ready} ON seq = f.row
+WHERE +lane = ?1
+ORDER BY seq
+RETURNING key_hash`
+
+const failParkedSQL = `
+UPDATE {parked} SET
+  state = f.state, blocking = CASE WHEN key_hash IS NULL THEN 0 ELSE f.blocking END, attempts = f.attempts,
+  available_at = ` + now + ` + f.delay, parked_at = ` + now + `, reason = f.reason
+FROM ` + failureRows + ` AS f
+WHERE pos = f.row AND +lane = ?1
+RETURNING key_hash`
+
+const holdSQL = `
+INSERT INTO {parked} (` + content + `, state)
+SELECT ` + content + `, 'held'
+FROM {ready}
+WHERE +lane = ?1 AND seq IN (SELECT value FROM json_each(?2))
+ORDER BY seq
+RETURNING key_hash`
+
+const deleteReadySQL = `
+DELETE FROM {ready} WHERE +lane = ?1 AND seq IN (SELECT value FROM json_each(?2))`
 
 // move applies a settlement to one lane.
 func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, outcome dialect.Settlement) error {
@@ -336,17 +299,4 @@ func (k *keys) of(ctx context.Context, tx *sql.Tx, statement string, args ...any
 		}
 	}
 	return len(hashes), nil
-}
-
-// promote makes the first parked row of each key that key's only head.
-func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys keys) error {
-	if len(keys) == 0 {
-		return nil
-	}
-	hashes := keys.list()
-	if _, err := tx.ExecContext(ctx, s.sql.demote, lane, hashes); err != nil {
-		return err
-	}
-	_, err := tx.ExecContext(ctx, s.sql.promote, lane, hashes)
-	return err
 }

@@ -60,9 +60,12 @@
 // key. Insert a delayed message into outbox_parked instead, with available_at set.
 package sqlite
 
-// The engines share their file names; docs/internals/writing-an-engine.md lists them. Start with these:
+// Package dialect explains the protocol. The engines share their file names; docs/internals/writing-an-engine.md
+// lists them. Each statement stands beside the method that sends it. Start with these:
 //
-//   - queries.go holds the statements, and columns.go a message's columns.
+//   - producer.go enqueues. lease.go polls, claims, fences and releases. read.go reads, and settle.go settles.
+//     round.go does both for several lanes.
+//   - statements.go has the rules that all statements follow, and renders them. columns.go lists a message's columns.
 //   - sql.go describes the SQL for the shared code that searches, repairs and moves.
 //   - schema/ holds the migrations.
 
@@ -117,7 +120,7 @@ func (Dialect) Bind(tables dialect.Tables) (dialect.Store, error) {
 	// The name of a table in CREATE INDEX … ON cannot carry a schema, and main is
 	// what an unqualified name means.
 	tables.Schema = ""
-	return newStore(tables), nil
+	return &store{tables: tables, sql: render(tables), writing: make(chan struct{}, 1)}, nil
 }
 
 func quote(name string) string {

@@ -23,11 +23,33 @@ func (s *store) Clock(ctx context.Context, db dialect.DB) (t time.Time, err erro
 	return t, err
 }
 
+const controlsSQL = `
+-- One range of the primary key. It skips no row, because a rule that is being changed still holds.
+SELECT c.kind, c.name, c.number, c.value FROM {control} AS c ` + seekPK + ` WHERE c.kind = @p1`
+
 // Entries implements [dialect.Controller].
 func (s *store) Entries(ctx context.Context, db dialect.DB, kind string) ([]dialect.Entry, error) {
 	list, err := sqlstore.ListInPlace(ctx, db, read, s.placed, sqlstore.EntryColumns, func(own *store) string { return own.sql.controls }, []byte(kind))
 	return list, markDenied(err)
 }
+
+const addEntrySQL = `
+-- Like record.
+SET XACT_ABORT OFF;
+INSERT INTO {control} (kind, name, number, value) VALUES (@p1, @p2, @p3, @p4)`
+
+const lockEntrySQL = `
+-- A session that waited for the lock sees the new number and gets no row.
+SELECT c.number FROM {control} AS c ` + lockOne + `
+WHERE c.kind = @p1 AND c.name = @p2 AND c.number = @p3`
+
+const changeEntrySQL = `
+-- Runs under lockEntry's lock.
+UPDATE {control} SET number = @p3, value = @p4 WHERE kind = @p1 AND name = @p2`
+
+const deleteEntrySQL = `
+-- Runs under lockEntry's lock.
+DELETE FROM {control} WHERE kind = @p1 AND name = @p2`
 
 // Swap implements [dialect.Controller].
 func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.Entry) (bool, error) {
@@ -79,6 +101,15 @@ type swapRow struct {
 	Value  string `json:"value"`
 }
 
+var swapAllSQL = `
+-- A session that waited for a row sees its new number, or fails under SNAPSHOT. @p2 is an output parameter.
+UPDATE c
+SET number = n.number, value = ` + hexBytes(`n.value`) + `
+FROM ` + swapList + ` AS n
+INNER LOOP JOIN {control} AS c ` + seekPK + `
+   ON c.kind = CONVERT(varbinary(16), n.kind, 2) AND c.name = CONVERT(varbinary(128), n.name, 2) AND c.number = n.old_number;
+SET @p2 = @@ROWCOUNT`
+
 // SwapAll implements [dialect.Keeper]. The caller has read or added the entries, so the store knows their schema.
 func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) (bool, error) {
 	list := make([]swapRow, len(swaps))
@@ -94,10 +125,29 @@ func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []dialect.Swap) (
 	return changed == int64(len(swaps)), nil
 }
 
+var shelvesSQL = `
+-- Reads each lane's row and one entry of parked_due_at. It skips no row, because a shelf would
+-- then seem empty. With READ_COMMITTED_SNAPSHOT OFF, it waits for the rows that are being written.
+SELECT l.lane, l.epoch, ` + laneOwned + `, CASE WHEN ` + laneFree + ` THEN 1 ELSE 0 END,
+    ` + micros1970(`s.available_at`) + `
+FROM {lane} AS l CROSS APPLY (
+    SELECT TOP (1) p.available_at FROM {parked} AS p ` + seek("parked_due_at") + `
+    WHERE p.lane = l.lane AND p.state = 'retry' AND p.available_at >= ` + since(`@p2`) + `
+    ORDER BY p.available_at) AS s
+ORDER BY l.lane`
+
 // Shelves implements [dialect.Controller].
 func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) ([]dialect.LaneShelf, error) {
 	return sqlstore.List(ctx, db, read, sqlstore.ShelfColumns, s.sql.shelves, []byte(owner), sqlstore.ShelfStart(from))
 }
+
+var chooseShelvedSQL = `
+-- Runs after the fence. Scans one range of parked_due_at.
+SELECT TOP (@p4) p.pos, p.id
+FROM {parked} AS p ` + seek("parked_due_at") + `
+WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at >= ` + since(`@p2`) + `
+  AND p.available_at < ` + since(`@p3`) + `
+ORDER BY p.available_at, p.pos`
 
 // Unshelve implements [dialect.Controller].
 func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease, shelf, limit int) (moved int, ok bool, err error) {

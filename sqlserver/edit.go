@@ -9,6 +9,13 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+var editSQL = `
+-- By parked's primary key, under the lane row's lock.
+UPDATE p
+SET headers = @p2, payload = @p3
+FROM ` + refList + ` AS n
+` + parkedOf
+
 // Edit implements [optional.Builtin].
 func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
 	f := s.filters().Parked(e.Filter())

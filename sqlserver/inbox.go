@@ -13,6 +13,13 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+const recordSQL = `
+-- Waits for any transaction that inserted the same primary key. Checking first would lock
+-- the range around the key. With XACT_ABORT OFF, a duplicate fails only this statement. The
+-- session's setting is restored when sp_executesql returns ("SET statements").
+SET XACT_ABORT OFF;
+INSERT INTO {inbox} (consumer_hash, message_hash, consumer, message_id) VALUES (@p1, @p2, @p3, @p4)`
+
 // Record inserts the message id for the consumer. A duplicate fails only the statement and
 // leaves the transaction usable.
 func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID string) (fresh bool, err error) {
@@ -22,6 +29,11 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 	}
 	return err == nil, err
 }
+
+const recordedSQL = `
+-- By the primary key. Skips uncommitted rows.
+SELECT COUNT(*) FROM {inbox} AS i ` + probePK + `
+WHERE i.consumer_hash = CAST(@p1 AS binary(32)) AND i.message_hash = CAST(@p2 AS binary(32))`
 
 func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {
 	err = sqlstore.Row(ctx, db, read, []any{&recorded}, s.sql.recorded, hash(consumer), hash(messageID))
@@ -49,6 +61,15 @@ func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, i
 	return sqlstore.RecordTogether(ctx, s, s.insertIDs, tx, consumer, ids)
 }
 
+var recordAllSQL = `
+-- Like record. A duplicate undoes all rows. Without TOP, the server would ignore ORDER BY. If it
+-- still inserts in another order, two such statements can deadlock, and the caller runs one again.
+SET XACT_ABORT OFF;
+INSERT INTO {inbox} (consumer_hash, message_hash, consumer, message_id)
+SELECT TOP (@p4) @p2, CONVERT(binary(32), n.message, 2), @p3, ` + hexBytes(`n.id`) + `
+FROM OPENJSON(@p1) WITH (nth int '$.n', message varchar(64) '$.m', id varchar(max) '$.i') AS n
+ORDER BY n.nth`
+
 // insertIDs is a [sqlstore.InsertIDs].
 func (s *store) insertIDs(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (inserted bool, err error) {
 	type record struct {
@@ -67,11 +88,32 @@ func (s *store) insertIDs(ctx context.Context, tx dialect.Tx, consumer string, i
 	return err == nil, err
 }
 
+const recordedAllSQL = `
+-- By the primary key, at any isolation level. It can wait only for a transaction that has written
+-- one of these records.
+SELECT i.message_id
+FROM OPENJSON(@p1) WITH (consumer varchar(64) '$.c', message varchar(64) '$.m') AS n
+INNER LOOP JOIN {inbox} AS i ` + glancePK + `
+   ON i.consumer_hash = CONVERT(binary(32), n.consumer, 2) AND i.message_hash = CONVERT(binary(32), n.message, 2)`
+
 // RecordedAll implements [optional.Builtin].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
 	old, err := sqlstore.Query(ctx, tx, sqlstore.One[string], s.sql.recordedAll, asJSON(inboxEntries(consumer, ids)))
 	return sqlstore.Among(ids, old), err
 }
+
+var purgeInboxSQL = `
+-- By the primary key. It waits for any session that has locked one of the rows.
+DELETE i
+FROM OPENJSON(@p1) WITH (consumer varchar(64) '$.c', message varchar(64) '$.m') AS n
+INNER LOOP JOIN {inbox} AS i ` + seekPK + `
+   ON i.consumer_hash = CONVERT(binary(32), n.consumer, 2) AND i.message_hash = CONVERT(binary(32), n.message, 2)`
+
+// forgetSQL counts the deleted rows in the output parameter @p2. They do not count in a nested transaction, whose
+// commit only lowers @@TRANCOUNT.
+var forgetSQL = purgeInboxSQL + `;
+SET @p2 = @@ROWCOUNT;
+SET @p2 = (SELECT CASE WHEN @@TRANCOUNT > 1 THEN 0 ELSE @p2 END)`
 
 // Forget implements [dialect.Verifier].
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
@@ -99,6 +141,14 @@ type inboxEntry struct {
 	Consumer string `json:"c"`
 	Message  string `json:"m"`
 }
+
+var choosePurgeInboxSQL = `
+-- Scans inbox_recorded_at, oldest first. It locks the index's entries, so that another purge
+-- skips them. It does not lock the rows.
+SELECT TOP (@p2) i.consumer_hash, i.message_hash
+FROM {inbox} AS i WITH (FORCESEEK, INDEX ({name:inbox_recorded_at}), ` + lockPast + `)
+WHERE i.recorded_at <= ` + fromNow(`@p1`) + `
+ORDER BY i.recorded_at`
 
 // PurgeInbox deletes a batch in one transaction, purgeRows at a time.
 func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {

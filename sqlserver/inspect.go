@@ -90,6 +90,15 @@ func (v *server) inspect(found *diagnose.Report) {
 	}
 }
 
+const serverSQL = `
+-- Reads the settings of the server and this database. On Azure SQL, sys.databases has other
+-- ids than DB_ID ("DB_ID", remarks).
+SELECT CAST(SERVERPROPERTY('ProductVersion') AS nvarchar(128)), CAST(SERVERPROPERTY('EngineEdition') AS int),
+    d.compatibility_level, d.delayed_durability, CAST(d.is_read_committed_snapshot_on AS int),
+    CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)), @@TEXTSIZE
+FROM sys.databases AS d
+WHERE d.name = DB_NAME()`
+
 // Inspect reads the server's settings and the schema's state in a few cheap statements.
 func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection, error) {
 	var found diagnose.Report
@@ -162,6 +171,11 @@ func (s *store) inMemory(table string, o object) string {
 // recreate is the remedy for a table that the server cannot alter.
 const recreate = "create the table anew as `outbox schema` shows, and copy its rows"
 
+const identitySQL = `
+-- Reads the increment of ready.seq.
+SELECT CAST(c.increment_value AS bigint) FROM sys.identity_columns AS c
+WHERE c.object_id = OBJECT_ID(@p1, N'U') AND c.name = N'seq'`
+
 // inspectTables checks the tables' storage, indexes and identity.
 func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, found *diagnose.Report) error {
 	for _, table := range everyTable {
@@ -196,6 +210,11 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, foun
 	return nil
 }
 
+const indexesSQL = `
+-- Lists a table's indexes and whether each allows row locks.
+SELECT i.name, i.allow_row_locks FROM sys.indexes AS i
+WHERE i.object_id = OBJECT_ID(@p1, N'U') AND i.name IS NOT NULL AND i.is_disabled = 0`
+
 // inspectIndexes checks the indexes of one table.
 func (s *store) inspectIndexes(ctx context.Context, tx *sql.Tx, placeholder string, found *diagnose.Report) error {
 	type index struct {
@@ -220,6 +239,14 @@ func (s *store) inspectIndexes(ctx context.Context, tx *sql.Tx, placeholder stri
 	}
 	return nil
 }
+
+const attachedSQL = `
+-- Lists the foreign keys to a table and the security filters on it that this user may see.
+SELECT 0, k.name FROM sys.foreign_keys AS k WHERE k.referenced_object_id = OBJECT_ID(@p1, N'U') AND k.is_disabled = 0
+UNION ALL
+SELECT 1, p.name FROM sys.security_policies AS p
+WHERE p.is_enabled = 1 AND p.object_id IN (
+    SELECT f.object_id FROM sys.security_predicates AS f WHERE f.target_object_id = OBJECT_ID(@p1, N'U') AND f.predicate_type = 0)`
 
 // inspectAttached warns of foreign keys to a table and of row filters on it. A filter causes only a warning, because
 // the catalog does not show which users it hides rows from.

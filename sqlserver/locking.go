@@ -30,6 +30,9 @@ import (
 const noSnapshots = "READ_COMMITTED_SNAPSHOT is OFF, so lists, searches and repairs of messages may wait for open transactions and time out, " +
 	"though delivery does not: run ALTER DATABASE CURRENT SET READ_COMMITTED_SNAPSHOT ON while no other session uses the database"
 
+const snapshotsSQL = `
+SELECT CAST(d.is_read_committed_snapshot_on AS int) FROM sys.databases AS d WHERE d.name = DB_NAME()`
+
 // loadSnapshots returns READ_COMMITTED_SNAPSHOT, and asks the server if it is not known yet. A stale value
 // does not endanger the order, because both ways to read keep it under either setting.
 func (s *store) loadSnapshots(ctx context.Context, tx *sql.Tx) (bool, error) {
@@ -42,6 +45,17 @@ func (s *store) loadSnapshots(ctx context.Context, tx *sql.Tx) (bool, error) {
 	}
 	return on.V, err
 }
+
+const chooseUnlockedSQL = `
+-- Like boundReady and chooseExcept, but skips locked rows. Runs under the lane row's lock.
+SELECT TOP (@p5) b.seq, b.id, b.key_hash, b.headers_size, b.payload_size FROM (
+    SELECT TOP (@p4) r.seq, r.id, r.key_hash, DATALENGTH(r.headers) AS headers_size, COALESCE(DATALENGTH(r.payload), 0) AS payload_size
+    FROM {ready} AS r ` + probePK + `
+    WHERE r.lane = @p2 AND r.seq > @p3
+    ORDER BY r.seq
+) AS b
+WHERE NOT EXISTS (SELECT 1 FROM ` + keyList + ` AS n WHERE n.key_hash = b.key_hash)
+ORDER BY b.seq`
 
 // chooseUnlocked is like chooseReady, but waits for no producer. The caller holds the lane row's lock.
 func (s *store) chooseUnlocked(ctx context.Context, tx *sql.Tx, lane int, after int64, limit dialect.Limit) ([]choice, error) {
@@ -72,6 +86,13 @@ func (s *store) chooseUnlocked(ctx context.Context, tx *sql.Tx, lane int, after 
 	}
 }
 
+const presentSQL = `
+-- One range of ready's primary key, with its locked rows. An ordered seek follows the index, so
+-- a page split hides no row from it.
+SELECT r.seq, r.key_hash FROM {ready} AS r ` + dirtyPK + `
+WHERE r.lane = @p1 AND r.seq > @p2 AND r.seq < @p3 AND r.key_hash IS NOT NULL
+ORDER BY r.seq`
+
 // firstSkipped returns the seq of each key's first row that is not among the choices, up to the last of those.
 func (s *store) firstSkipped(ctx context.Context, tx *sql.Tx, lane int, after int64, choices []choice) (map[sql.Null[int64]]int64, error) {
 	chosen := make(map[int64]bool, len(choices))
@@ -92,6 +113,14 @@ func (s *store) firstSkipped(ctx context.Context, tx *sql.Tx, lane int, after in
 	}, s.sql.present, number(lane), after, choices[len(choices)-1].Place)
 	return first, err
 }
+
+var pendingUnlockedSQL = `
+-- Like pending, but skips locked messages.
+` + pendingWork(probePK, probe("parked_due_at"))
+
+const lockIdleLanesSQL = `
+-- Locks the lane rows that no other session has locked.
+SELECT l.lane FROM {lane} AS l WITH (` + lockPast + `)`
 
 // pendingUnlocked is like Pending, but waits for no producer. It also skips the rows of a settle, which may leave work
 // behind. So it trusts an empty result only while it has locked every lane's row, and counts a busy lane as work.

@@ -66,6 +66,9 @@ func (s *store) plan(ctx context.Context, tx *sql.Tx) (own *store, work diagnose
 	return own, work, err
 }
 
+const restoreIDSQL = `
+UPDATE {meta} SET outbox_id = CAST(NEWID() AS binary(16)) WHERE one = 1 AND outbox_id IS NULL`
+
 // finish raises counters, and restores the id if it is lost. If the user lacks the right, it leaves what does no harm to the tables' owner.
 func (s *store) finish(ctx context.Context, db dialect.DB, lagging []counter, lostID bool) error {
 	for _, c := range lagging {
@@ -81,6 +84,13 @@ func (s *store) finish(ctx context.Context, db dialect.DB, lagging []counter, lo
 	return nil
 }
 
+const migrateLockSQL = `
+-- Admits one migration per database. The lock ends with the transaction, so it needs no
+-- separate session. A negative result means that it was not granted.
+DECLARE @result int;
+EXEC @result = sp_getapplock @Resource = 'outbox_migrate', @LockMode = 'Exclusive', @LockOwner = 'Transaction', @LockTimeout = 60000;
+SELECT @result`
+
 // lock takes the migration lock.
 func (s *store) lock(ctx context.Context, tx *sql.Tx) error {
 	locked, err := value[int](ctx, tx, s.sql.migrateLock)
@@ -92,6 +102,11 @@ func (s *store) lock(ctx context.Context, tx *sql.Tx) error {
 	}
 	return nil
 }
+
+const schemaExistsSQL = `
+SELECT SCHEMA_ID(@p1)`
+
+const createSchemaSQL = `CREATE SCHEMA {schema}`
 
 // apply runs one step.
 func (s *store) apply(ctx context.Context, tx *sql.Tx, step int) error {
@@ -111,6 +126,20 @@ func (s *store) apply(ctx context.Context, tx *sql.Tx, step int) error {
 	}
 	return nil
 }
+
+const restoreMetaSQL = `
+-- The columns step and outbox_id, if they exist, take their defaults.
+INSERT INTO {meta} (version, lanes) VALUES (@p1, @p2)`
+
+const restoreStepSQL = `
+UPDATE {meta} SET step = @p1 WHERE one = 1`
+
+var restoreLanesSQL = `
+-- Epochs start at the clock, so that no earlier lease passes the fence.
+INSERT INTO {lane} (lane, epoch)
+SELECT n.lane, ` + micros1970(now) + ` / 1000
+FROM OPENJSON(@p1) WITH (lane int '$.n') AS n
+WHERE NOT EXISTS (SELECT 1 FROM {lane} AS l WHERE l.lane = n.lane)`
 
 // restore inserts the missing rows of the lane and meta tables.
 func (s *store) restore(ctx context.Context, tx *sql.Tx, work diagnose.Work) (err error) {

@@ -2,19 +2,64 @@ package sqlserver
 
 import (
 	"context"
-	"database/sql"
-	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
-var _ dialect.ReadyDiscarder = (*store)(nil)
+// These conditions select the two kinds of retries. Each is a range of parked_due_at.
+var (
+	retrying = `p.state = 'retry' AND p.available_at < ` + firstShelf
+	shelved  = `p.state = 'retry' AND p.available_at >= ` + firstShelf
+)
+
+// countParked counts the parked rows that meet a condition along parked_due_at, lane by lane, up
+// to the limit.
+func countParked(condition string) string {
+	return `(SELECT COUNT_BIG(*) FROM (
+        SELECT TOP (@p1) p.pos FROM {lane} AS l INNER LOOP JOIN {parked} AS p ` + probe("parked_due_at") + `
+           ON p.lane = l.lane AND ` + condition + `) AS c)`
+}
+
+var statsSQL = `
+-- Counts entries of ready's primary key, parked_due_at and parked_blocked, up to the limit.
+-- Skips locked rows, because a health check must not wait for a producer.
+SELECT
+    (SELECT COUNT_BIG(*) FROM (
+        SELECT TOP (@p1) r.seq FROM {lane} AS l INNER LOOP JOIN {ready} AS r ` + probePK + ` ON r.lane = l.lane) AS c),
+    ` + countParked(`p.state = 'scheduled'`) + `,
+    ` + countParked(retrying) + `,
+    ` + countParked(`p.state = 'held'`) + `,
+    ` + countParked(`p.state = 'dead'`) + `,
+    (SELECT COUNT_BIG(*) FROM (
+        SELECT DISTINCT TOP (@p1) p.lane, p.key_hash FROM {parked} AS p ` + probe("parked_blocked") + ` WHERE p.blocking = 1) AS c),
+    (SELECT COALESCE(MAX(o.age), 0) FROM (
+        SELECT ` + age(`(SELECT TOP (1) r.ready_at FROM {ready} AS r `+probePK+` WHERE r.lane = l.lane ORDER BY r.seq)`) + ` AS age
+        FROM {lane} AS l
+        UNION ALL
+        SELECT ` + age(`(SELECT TOP (1) p.available_at FROM {parked} AS p `+probe("parked_due_at")+`
+            WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at)`) + `
+        FROM {lane} AS l) AS o
+     WHERE o.age > 0),
+    (SELECT COUNT(*) FROM {lane} AS l WHERE l.owner <> 0x AND l.lease_until > ` + now + `),
+    (SELECT COUNT(*) FROM {lane} AS l WHERE l.owner <> 0x AND l.lease_until <= ` + now + `),
+    (SELECT COUNT(*) FROM {lane} AS l),
+    ` + countParked(shelved)
 
 func (s *store) Stats(ctx context.Context, db dialect.DB, limit int64) (stats dialect.Stats, err error) {
 	err = sqlstore.Row(ctx, db, read, sqlstore.StatsColumns(&stats), s.sql.stats, limit)
 	return stats, err
 }
+
+var parkedSQL = `
+-- Scans parked's primary key, or an index that suits the filter.
+SELECT TOP (@p2) ` + parkedColumns + `,
+    p.state, p.blocking, COALESCE(p.reason, 0x),
+    DATEDIFF_BIG(microsecond, ` + now + `, p.available_at),
+    ` + micros1970(`p.parked_at`) + `
+FROM {parked} AS p
+WHERE p.pos > @p1{filter}
+ORDER BY p.pos`
 
 func (s *store) Parked(ctx context.Context, db dialect.DB, filter dialect.Filter, after int64, limit int) (list []dialect.Parked, err error) {
 	f := s.filters().Parked(filter)
@@ -22,107 +67,4 @@ func (s *store) Parked(ctx context.Context, db dialect.DB, filter dialect.Filter
 		return nil, nil
 	}
 	return sqlstore.List(ctx, db, read, sqlstore.ParkedColumns, s.sql.parked.Numbered(f, "@p", 2), f.After(after, int64(limit))...)
-}
-
-func (s *store) Requeue(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
-	change := s.change(s.filters().Requeue(filter), s.sql.requeueLanes, s.sql.chooseRequeue)
-	return s.requeue(ctx, db, change, limit)
-}
-
-func (s *store) requeue(ctx context.Context, db dialect.DB, change *sqlstore.Change, limit int) (int, error) {
-	return change.Requeue(ctx, db, limit, func(tx *sql.Tx, lane int, groups [4][]dialect.Ref) error {
-		for i, text := range [...]string{s.sql.requeueWaiting, s.sql.requeueUnplaced, s.sql.requeueKeyless, s.sql.requeueKeyed} {
-			if len(groups[i]) == 0 {
-				continue
-			}
-			if err := sqlstore.Exec(ctx, tx, text, entries(lane, groups[i])); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-func (s *store) Discard(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
-	change := s.change(s.filters().Parked(filter), s.sql.discardLanes, s.sql.chooseDiscard)
-	return change.Discard(ctx, db, limit, func(tx *sql.Tx, lane int, rows []dialect.Ref) error {
-		if err := sqlstore.Exec(ctx, tx, s.sql.discard, entries(lane, rows)); err != nil {
-			return err
-		}
-		return sqlstore.Exec(ctx, tx, s.sql.deleteParked, entries(lane, rows))
-	})
-}
-
-func (s *store) FindReady(ctx context.Context, db dialect.DB, filter dialect.Filter, lane int, after int64, limit int) ([]dialect.Ref, error) {
-	f := s.filters().Ready(filter)
-	if f.Empty() {
-		return nil, nil
-	}
-	return sqlstore.List(ctx, db, read, sqlstore.RefColumns, s.sql.findReady.Numbered(f, "@p", 3), f.After(number(lane), after, int64(limit))...)
-}
-
-func (s *store) DiscardReady(ctx context.Context, db dialect.DB, lane int, rows []dialect.Ref) (int, error) {
-	var n int
-	err := write(ctx, db, func(tx *sql.Tx) error {
-		if err := s.lockLane(ctx, tx, lane); err != nil {
-			return err
-		}
-		list := entries(lane, rows)
-		if _, err := sqlstore.QueryRow(ctx, tx, []any{&n}, s.sql.countReady, list); err != nil {
-			return err
-		}
-		if err := sqlstore.Exec(ctx, tx, s.sql.discardReady, list); err != nil {
-			return err
-		}
-		return sqlstore.Exec(ctx, tx, s.sql.deleteReady, list)
-	})
-	if isDenied(err) {
-		err = fmt.Errorf("%w: `outbox schema --grants` prints what each role needs", err)
-	}
-	if err != nil {
-		return 0, err
-	}
-	return n, nil
-}
-
-// change builds a requeue or a discard. The query find selects the lanes, and choose selects the rows of one lane.
-func (s *store) change(f *sqlstore.Where, find, choose sqlstore.Filtered) *sqlstore.Change {
-	return &sqlstore.Change{
-		Where: f, Read: read, InTx: inTx, LockLane: s.lockLane, Promote: s.promote, Lanes: find.Numbered(f, "@p", 0),
-		Choose: func(ctx context.Context, tx *sql.Tx, lane, limit int) ([]sqlstore.Chosen, error) {
-			return sqlstore.Query(ctx, tx, sqlstore.ChosenColumns, choose.Numbered(f, "@p", 2), f.After(number(lane), int64(limit))...)
-		},
-	}
-}
-
-func (s *store) Replay(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
-	return s.replay().Run(ctx, db, filter, cursor, limit)
-}
-
-func (s *store) Replayable(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
-	return s.replay().Count(ctx, db, filter, cursor, limit)
-}
-
-func (s *store) replay() *sqlstore.Replay {
-	return &sqlstore.Replay{
-		Filters: s.filters(), Read: read, InTx: inTx, Clock: s.sql.clock, Micros: sqlstore.Micros,
-		Page: func(ctx context.Context, tx *sql.Tx, f *sqlstore.Where, at dialect.Cursor, limit int) ([]sqlstore.Done, error) {
-			return sqlstore.Query(ctx, tx, func(d *sqlstore.Done) []any { return []any{&d.DoneAt, &d.Pos, new([]byte), &d.Skip} },
-				s.sql.chooseReplay.Numbered(f, "@p", 6), f.After(at.DoneAt, at.Pos, at.Until, int64(limit), at.Begun, sqlstore.ReplayEnd(at))...)
-		},
-		Copy: func(ctx context.Context, tx *sql.Tx, rows []sqlstore.Done) error {
-			list := make([]doneEntry, len(rows))
-			for i, row := range rows {
-				list[i] = doneEntry{i, row.DoneAt, row.Pos}
-			}
-			return sqlstore.Exec(ctx, tx, s.sql.replay, asJSON(list))
-		},
-	}
-}
-
-// doneEntry names a done row in a list; see doneList.
-type doneEntry struct {
-	N      int   `json:"n"`
-	DoneAt int64 `json:"t"`
-	Pos    int64 `json:"p"`
 }

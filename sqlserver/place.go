@@ -35,6 +35,9 @@ func (s *store) placed(ctx context.Context, tx *sql.Tx) (*store, error) {
 	return own, nil
 }
 
+const whoSQL = `
+SELECT USER_NAME(), OBJECT_SCHEMA_NAME(OBJECT_ID(@p1, N'U')), SCHEMA_NAME()`
+
 // Path implements [optional.Searcher]. The site is identified by the outbox that the session finds with unqualified
 // names. The returned path has that outbox's schema in place of dbo.
 func (s *store) Path(ctx context.Context, db dialect.DB) (site string, schemas []string, err error) {
@@ -67,6 +70,15 @@ type objects map[string]object
 
 // everyTable lists the table placeholders, such as {ready}, of all schema versions.
 var everyTable = slices.Concat(sqlstore.TableNames...)
+
+const objectsSQL = `
+-- Lists the columns of the tables and views of these names. Durability 1 is SCHEMA_ONLY.
+SELECT OBJECT_NAME(c.object_id), c.name, CASE WHEN k.durability IS NULL THEN 1 ELSE 0 END,
+    COALESCE(CAST(k.is_memory_optimized AS int), 0), COALESCE(CAST(k.durability AS int), 0)
+FROM sys.columns AS c
+OUTER APPLY (SELECT t.is_memory_optimized, t.durability FROM sys.tables AS t WHERE t.object_id = c.object_id) AS k
+WHERE c.object_id IN (OBJECT_ID(@p1), OBJECT_ID(@p2), OBJECT_ID(@p3), OBJECT_ID(@p4), OBJECT_ID(@p5),
+    OBJECT_ID(@p6), OBJECT_ID(@p7), OBJECT_ID(@p8), OBJECT_ID(@p9), OBJECT_ID(@p10), OBJECT_ID(@p11), OBJECT_ID(@p12))`
 
 // objects reads the tables and views that have the outbox's names.
 func (s *store) objects(ctx context.Context, tx *sql.Tx) (objects, error) {

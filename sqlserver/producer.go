@@ -20,6 +20,26 @@ const (
 	maxBytes = 4 << 20
 )
 
+// messageColumns are the columns of messageList as insert and schedule take them.
+var messageColumns = `m.lane, ` + hexID(`m.id`) + `, ` + hexBytes(`m.topic`) + `, ` + hexBytes(`m.message_key`) + `, m.key_hash,
+    ` + hexBytes(`m.type`) + `, ` + hexBytes(`m.content_type`) + `, ` + hexBytes(`m.payload`) + `, ` + hexBytes(`m.headers`) + `, m.revision, m.replay`
+
+var insertSQL = `
+-- ORDER BY makes the server assign seqs in list order ("INSERT", limitations). CONVERT
+-- keeps NULL and empty values distinct.
+INSERT INTO {ready} (` + enqueued + `)
+SELECT ` + messageColumns + `
+FROM ` + messageList + ` AS m
+ORDER BY m.nth`
+
+var scheduleSQL = `
+-- Like insert.
+INSERT INTO {parked} (` + enqueued + `, available_at)
+SELECT ` + messageColumns + `,
+    ` + after(now, `m.delay`) + `
+FROM ` + messageList + ` AS m
+ORDER BY m.nth`
+
 // Insert usually takes one statement for the ready messages and one for the delayed ones.
 // Bytes are sent in hexadecimal, which doubles their size.
 func (s *store) Insert(ctx context.Context, tx dialect.Tx, messages []dialect.Message) error {
@@ -46,6 +66,24 @@ func (s *store) Insert(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 }
 
 var _ dialect.Canceler = (*store)(nil)
+
+// cancelText deletes the scheduled row with an id, and sets result to the number of deleted rows. It needs
+// the variable @pos. If it waited for a transaction that rescheduled the message, only a second run finds the new row.
+//
+// Like Surface, it locks the row by its primary key before it locks an entry of parked_id. A single DELETE would
+// take them in the other order, and the two could deadlock. READCOMMITTEDLOCK reads the latest version and locks no
+// range, at any isolation level. So a read could not show at every level what the DELETE finds, but the count does.
+func cancelText(id, result string) string {
+	return `SET @pos = (SELECT p.pos FROM {parked} AS p WITH (FORCESEEK, INDEX ({name:parked_id}), READCOMMITTEDLOCK)
+        WHERE p.id = ` + id + ` AND p.twin = 0);
+    DELETE p FROM {parked} AS p WITH (FORCESEEK, INDEX (1), READCOMMITTEDLOCK) WHERE p.pos = @pos AND p.twin = 0;
+    SET ` + result + ` = @@ROWCOUNT`
+}
+
+var cancelSQL = `
+-- Only a scheduled row has twin 0. @p2 is an output parameter.
+DECLARE @pos bigint;
+` + cancelText(`CAST(@p1 AS binary(16))`, `@p2`)
 
 // Cancel implements [dialect.Canceler]. The answer is an output parameter, because tx may be unable to run
 // queries, and the driver's row count includes what triggers change.

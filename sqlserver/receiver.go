@@ -10,6 +10,23 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+var renewReportSQL = `
+UPDATE {receiver} SET report = @p2, seen_at = ` + now + ` WHERE owner = @p1`
+
+var addReportSQL = `
+-- Like beginRevision.
+SET XACT_ABORT OFF;
+INSERT INTO {receiver} (owner, report, seen_at)
+SELECT @p1, @p2, ` + now + `
+WHERE NOT EXISTS (SELECT 1 FROM {receiver} AS r WHERE r.owner = @p1)`
+
+var oldReportsSQL = `
+-- @p1 is negative.
+SELECT r.owner FROM {receiver} AS r WITH (` + lockPast + `) WHERE r.seen_at < ` + fromNow(`@p1`)
+
+const deleteReportSQL = `
+DELETE FROM {receiver} WHERE owner = @p1`
+
 // Report implements [optional.Builtin]. It locks rows as [store.Announce] does.
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	return sqlstore.InPlace(ctx, db, write, s.placed, func(tx *sql.Tx, own *store) error {
@@ -23,6 +40,9 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 		return sqlstore.ExecEach(ctx, tx, own.sql.deleteReport, own.sql.oldReports, -sqlstore.Micros(keep))
 	})
 }
+
+var reportsSQL = `
+SELECT r.owner, r.report, ` + age(`r.seen_at`) + ` FROM {receiver} AS r`
 
 // Reports implements [optional.Builtin].
 func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {

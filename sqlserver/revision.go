@@ -4,12 +4,38 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
 var _ dialect.Reviser = (*store)(nil)
+
+// All statements in this file use the primary key. An exact revision is read under the row's lock, and
+// the write that follows goes to the same row.
+
+const beginRevisionSQL = `
+-- Creates a key's row. If another transaction wins the race, only this statement fails; see
+-- record.
+SET XACT_ABORT OFF;
+INSERT INTO {revision} (key_hash, [key], revision)
+SELECT @p1, @p2, 0
+WHERE NOT EXISTS (SELECT 1 FROM {revision} AS k ` + seekPK + ` WHERE k.key_hash = @p1 AND k.[key] = @p2)`
+
+const raiseRevisionSQL = `
+-- Waits for another producer of the key.
+UPDATE {revision} SET revision = revision + @p3 WHERE key_hash = @p1 AND [key] = @p2`
+
+var reviseSQL = `
+-- Like insert, but runs after raiseRevision. In the list, revision counts the key's later
+-- messages.
+INSERT INTO {ready} (` + enqueued + `)
+SELECT ` + strings.Replace(messageColumns, `m.revision`, `
+    (SELECT k.revision FROM {revision} AS k `+seekPK+`
+     WHERE k.key_hash = m.key_hash AND k.[key] = CAST(`+hexBytes(`m.message_key`)+` AS varbinary(512))) - m.revision`, 1) + `
+FROM ` + messageList + ` AS m
+ORDER BY m.nth`
 
 // Revise takes two statements per key, to create its row and raise its revision, and usually one to insert. If any run
 // specifies its first revision, tx must be able to run queries.
@@ -40,11 +66,29 @@ func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 	return nil, b.send(ctx, tx)
 }
 
+const lastRevisionSQL = `
+-- Waits like raiseRevision, and keeps the lock.
+SELECT k.revision FROM {revision} AS k ` + lockOne + ` WHERE k.key_hash = @p1 AND k.[key] = @p2`
+
 // LastRevision reads and locks the key's row.
 func (s *store) LastRevision(ctx context.Context, tx dialect.Tx, at dialect.Revision) (int64, error) {
 	last, err := sqlstore.LookUp(ctx, tx, s.sql.lastRevision, at.KeyHash, []byte(at.Key))
 	return last.V, err
 }
+
+const beginProgressSQL = `
+-- Like beginRevision.
+SET XACT_ABORT OFF;
+INSERT INTO {progress} (consumer, key_hash, [key], revision)
+SELECT @p1, @p2, @p3, 0
+WHERE NOT EXISTS (SELECT 1 FROM {progress} AS k ` + seekPK + ` WHERE k.consumer = @p1 AND k.key_hash = @p2 AND k.[key] = @p3)`
+
+const lastProgressSQL = `
+-- Waits for any other transaction with the same consumer and key.
+SELECT k.revision FROM {progress} AS k ` + lockOne + ` WHERE k.consumer = @p1 AND k.key_hash = @p2 AND k.[key] = @p3`
+
+const setProgressSQL = `
+UPDATE {progress} SET revision = @p4 WHERE consumer = @p1 AND key_hash = @p2 AND [key] = @p3`
 
 // Advance creates the row if needed, then locks and reads it. It updates the row if the revision is the next one.
 func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at dialect.Revision) (int64, error) {
@@ -58,6 +102,9 @@ func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at 
 	}
 	return last.V, err
 }
+
+const progressSQL = `
+SELECT k.revision FROM {progress} AS k ` + seekPK + ` WHERE k.consumer = @p1 AND k.key_hash = @p2 AND k.[key] = @p3`
 
 func (s *store) Progress(ctx context.Context, db dialect.DB, consumer string, at dialect.Revision) (last int64, err error) {
 	err = sqlstore.Row(ctx, db, read, []any{&last}, s.sql.progress, []byte(consumer), at.KeyHash, []byte(at.Key))

@@ -30,7 +30,7 @@ func statements(t *testing.T) map[string]string {
 	return all
 }
 
-// TestRules checks the rules listed in queries.go without a server.
+// TestRules checks the rules listed in statements.go without a server.
 func TestRules(t *testing.T) {
 	hints := regexp.MustCompile(`WITH \(((?:[A-Z]+(?: \([^()]*(?:\([^)]*\))?\))?(?:, )?)+)\)`)
 	parameter := regexp.MustCompile(`@p(\d+)`)

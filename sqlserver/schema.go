@@ -38,6 +38,15 @@ type standing struct {
 	blind bool
 }
 
+const laneCheckSQL = `
+SELECT c.definition FROM sys.check_constraints AS c WHERE c.parent_object_id = OBJECT_ID(@p1, N'U') AND c.name = @p2`
+
+const lanesSQL = `
+-- Counts the lane rows in range and out of range.
+SELECT COALESCE(SUM(CASE WHEN l.lane BETWEEN 0 AND @p1 - 1 THEN 1 ELSE 0 END), 0),
+    COALESCE(SUM(CASE WHEN l.lane BETWEEN 0 AND @p1 - 1 THEN 0 ELSE 1 END), 0)
+FROM {lane} AS l`
+
 // standing reads the state of the schema, which the store must name.
 func (s *store) standing(ctx context.Context, tx *sql.Tx) (st standing, err error) {
 	st.Facts = diagnose.New(s.tables.Lanes, s.name)
@@ -105,6 +114,13 @@ var errBlind = errors.New("this user may not see all tables of the schema: migra
 // modulus finds the number of lanes in the definition of the check lane_fits.
 var modulus = regexp.MustCompile(`%[ (]*(\d+)`)
 
+const metaSQL = `
+-- If the table lacks step or outbox_id, the name resolves to the outer query's. The catalog
+-- spells the names, because a collation may accept other spellings.
+SELECT m.version, m.lanes, (SELECT step FROM {meta}), (SELECT outbox_id FROM {meta}),
+    DB_NAME(), OBJECT_SCHEMA_NAME(OBJECT_ID(@p1, N'U')), OBJECT_NAME(OBJECT_ID(@p1, N'U'))
+FROM (SELECT version, lanes, 0 AS step, 0x AS outbox_id FROM {meta}) AS m`
+
 // readMeta returns the row of the meta table, or nil, and the outbox's identity.
 func (s *store) readMeta(ctx context.Context, tx *sql.Tx) (_ *diagnose.Meta, identity string, err error) {
 	var m diagnose.Meta
@@ -118,6 +134,9 @@ func (s *store) readMeta(ctx context.Context, tx *sql.Tx) (_ *diagnose.Meta, ide
 	m.Version, m.HasID = max(m.Serves, step.V), len(id) > 0
 	return &m, sqlstore.Identity(hex.EncodeToString(id), database, schema, table), err
 }
+
+const setIDSQL = `
+UPDATE {meta} SET outbox_id = @p1 WHERE one = 1`
 
 // SetID implements [dialect.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
@@ -150,6 +169,11 @@ var indexNames = map[string][]string{
 
 // bare returns the unquoted, unqualified name of a placeholder.
 func (s *store) bare(placeholder string) string { return sqlstore.Bare(placeholder, s.tables) }
+
+const tablesSQL = `
+-- Finds the tables that exist. OBJECT_ID resolves names as statements do.
+SELECT OBJECT_ID(@p1, N'U'), OBJECT_ID(@p2, N'U'), OBJECT_ID(@p3, N'U'), OBJECT_ID(@p4, N'U'), OBJECT_ID(@p5, N'U'), OBJECT_ID(@p6, N'U'),
+    OBJECT_ID(@p7, N'U'), OBJECT_ID(@p8, N'U'), OBJECT_ID(@p9, N'U')`
 
 // ids returns the object ids of the required tables.
 func (s *store) ids(ctx context.Context, tx *sql.Tx) (ids [9]sql.Null[int64], err error) {

@@ -14,6 +14,12 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// The statements in this file run after the fence of lease.go, in its transaction, and use the primary key.
+
+var settleSQL = `
+-- Runs after the fence.
+UPDATE {lane} SET lease_until = ` + after(now, `@p1`) + `, served_at = ` + now + ` WHERE lane = @p2`
+
 func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (bool, error) {
 	return s.fenced(ctx, db, lease, func(tx *sql.Tx) error {
 		if err := sqlstore.Exec(ctx, tx, s.sql.settle, sqlstore.Micros(ttl), number(lease.Lane)); err != nil {
@@ -25,6 +31,72 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 		return markConstraint(s.move(ctx, tx, lease.Lane, t))
 	})
 }
+
+var deleteParkedSQL = `
+-- By parked's primary key.
+DELETE p
+FROM ` + refList + ` AS n
+` + parkedOf
+
+var archiveReadySQL = `
+INSERT INTO {done} (seq, ` + content + `, attempts, outcome)
+SELECT r.seq, ` + contentOf(`r`) + `, 1, 'published'
+FROM ` + refList + ` AS n
+` + readyOf + `
+ORDER BY r.seq`
+
+var archiveParkedSQL = `
+INSERT INTO {done} (seq, ` + content + `, attempts, outcome, reason)
+SELECT p.seq, ` + contentOf(`p`) + `, p.attempts + 1, 'published', p.reason
+FROM ` + refList + ` AS n
+` + parkedOf + `
+ORDER BY n.nth`
+
+var reasons = sqlstore.Reasons{
+	Literal:   func(s string) string { return `0x` + sqlstore.Hex(s) },
+	Concat:    `%s + %s`,
+	Substring: `SUBSTRING(%s, %v, %v)`,
+}
+
+var expireReadySQL = `
+INSERT INTO {done} (seq, ` + content + `, attempts, outcome, reason)
+SELECT r.seq, ` + contentOf(`r`) + `, 0, 'discarded', ` + reasons.Literal(dialect.ExpiredReason) + `
+FROM ` + refList + ` AS n
+` + readyOf + `
+ORDER BY r.seq`
+
+var expireParkedSQL = discardParked(reasons.Expired(`p.reason`))
+
+var failSQL = `
+INSERT INTO {parked} (seq, ` + content + `, attempts, reason, blocking, state, available_at, twin)
+SELECT r.seq, ` + contentOf(`r`) + `, n.attempts, ` + hexBytes(`n.reason`) + `,
+    CASE WHEN n.blocking = 1 AND r.key_hash IS NOT NULL THEN 1 ELSE 0 END,
+    CASE WHEN n.dead = 1 THEN 'dead' ELSE 'retry' END,
+    CASE WHEN n.dead = 0 THEN ` + after(now, `n.delay`) + ` END, r.seq
+FROM ` + failureList + ` AS n
+` + readyOf + `
+ORDER BY r.seq`
+
+var failParkedSQL = `
+UPDATE p
+SET attempts = n.attempts, reason = ` + hexBytes(`n.reason`) + `,
+    blocking = CASE WHEN n.blocking = 1 AND p.key_hash IS NOT NULL THEN 1 ELSE 0 END,
+    state = CASE WHEN n.dead = 1 THEN 'dead' ELSE 'retry' END, parked_at = ` + now + `,
+    available_at = CASE WHEN n.dead = 0 THEN ` + after(now, `n.delay`) + ` END
+FROM ` + failureList + ` AS n
+` + parkedOf
+
+var holdSQL = `
+INSERT INTO {parked} (seq, ` + content + `, state, twin)
+SELECT r.seq, ` + contentOf(`r`) + `, 'held', r.seq
+FROM ` + refList + ` AS n
+` + readyOf + `
+ORDER BY r.seq`
+
+var deleteReadySQL = `
+DELETE r
+FROM ` + refList + ` AS n
+` + readyOf
 
 // move applies a settlement to one lane.
 func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) error {
@@ -73,6 +145,18 @@ func lists[T any](lane int, rows []T, encode func(int, []T) mssql.NVarCharMax) i
 	}
 }
 
+var keysOfReadySQL = `
+SELECT DISTINCT r.key_hash
+FROM ` + refList + ` AS n
+` + readyOf + `
+WHERE r.key_hash IS NOT NULL`
+
+var keysOfParkedSQL = `
+SELECT DISTINCT p.key_hash
+FROM ` + refList + ` AS n
+` + parkedOf + `
+WHERE p.key_hash IS NOT NULL`
+
 // keysOf returns the keys whose parked rows a settlement changes.
 func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) (keys []int64, err error) {
 	if ready := slices.Concat(sqlstore.Refs(t.Failed), t.Hold); len(ready) > 0 {
@@ -89,45 +173,6 @@ func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Sett
 		keys = append(keys, more...)
 	}
 	return keys, nil
-}
-
-// promote makes the first row of each key its head. The caller holds the lane row's lock.
-func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
-	if len(keys) == 0 {
-		return nil
-	}
-	type firstRow struct {
-		key                     int64
-		blocking, held, heldPos sql.Null[int64]
-		heldID                  []byte
-	}
-	list, err := sqlstore.Query(ctx, tx, func(r *firstRow) []any {
-		return []any{&r.key, &r.blocking, &r.held, &r.heldPos, &r.heldID}
-	}, s.sql.firstRows, unknownHeads(lane, keys))
-	if err != nil {
-		return err
-	}
-	var demote []headEntry
-	var promote []dialect.Ref
-	for _, r := range list {
-		head := r.blocking.V
-		if r.held.Valid && (!r.blocking.Valid || r.held.V < r.blocking.V) {
-			head = r.held.V
-			promote = append(promote, dialect.Ref{Place: r.heldPos.V, ID: [16]byte(r.heldID)})
-		}
-		if r.blocking.Valid {
-			demote = append(demote, headOf(lane, r.key, head))
-		}
-	}
-	if len(demote) > 0 {
-		if err := sqlstore.Exec(ctx, tx, s.sql.demote, asJSON(demote)); err != nil {
-			return err
-		}
-	}
-	if len(promote) == 0 {
-		return nil
-	}
-	return sqlstore.Exec(ctx, tx, s.sql.promote, entries(lane, promote))
 }
 
 // failures returns the list for failSQL and failParkedSQL.

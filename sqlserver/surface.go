@@ -8,6 +8,35 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+// Surface's statements run after the fence.
+
+var dueScheduledSQL = `
+-- Scans parked_due_at and skips rows that an open transaction has inserted or canceled. The
+-- lookup of id locks the row itself, so a later cancel waits. Two lookups by id report whether
+-- the id is already ready, and whether an open transaction has inserted it. It never waits,
+-- because the caller holds the lane row's lock.
+SELECT TOP (@p2) p.pos, p.id,
+    CASE WHEN (SELECT TOP (1) r.seq FROM {ready} AS r ` + probe("id") + ` WHERE r.id = p.id) IS NULL THEN 0 ELSE 1 END,
+    CASE WHEN (SELECT TOP (1) r.seq FROM {ready} AS r ` + dirty("id") + ` WHERE r.id = p.id) IS NULL THEN 0 ELSE 1 END
+FROM {parked} AS p WITH (FORCESEEK, INDEX ({name:parked_due_at}), ` + lockPast + `)
+WHERE p.lane = @p1 AND p.state = 'scheduled' AND p.available_at <= ` + now + `
+ORDER BY p.available_at, p.pos`
+
+var surfaceSQL = `
+-- By parked's primary key, in the order of the list.
+INSERT INTO {ready} (` + content + `)
+SELECT ` + contentOf(`p`) + `
+FROM ` + refList + ` AS n
+` + parkedOf + `
+ORDER BY n.nth`
+
+var surfacedTwiceSQL = `
+-- By parked's primary key.
+UPDATE p
+SET state = 'dead', available_at = NULL, reason = @p2, twin = -p.pos
+FROM ` + refList + ` AS n
+` + parkedOf
+
 // Surface moves due messages after the fence.
 //
 // If an open transaction has inserted the same id, the insert would wait for it with the

@@ -2,7 +2,7 @@ using System.Collections.Generic;
 using System.Linq;
 using Microsoft.SqlServer.TransactSql.ScriptDom;
 
-// A Seek is a table with the hint FORCESEEK. The rules that it must follow head sqlserver/queries.go.
+// A Seek is a table with the hint FORCESEEK. The rules that it must follow head sqlserver/statements.go.
 class Seek
 {
     readonly NamedTableReference reference;

@@ -1,0 +1,173 @@
+package postgres
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+)
+
+var _ dialect.ReadyDiscarder = (*store)(nil)
+
+const requeueLanesSQL = `
+-- The lanes with rows to requeue. Locks nothing.
+SELECT l.lane
+FROM {lane} AS l
+WHERE EXISTS (
+    SELECT FROM {parked} AS p
+    WHERE p.lane = l.lane AND (p.state = 'dead' OR p.available_at > statement_timestamp()){filter})
+ORDER BY l.lane`
+
+const requeueSQL = `
+-- Runs under the lane row's lock. A dead row with a key becomes held, and promote then
+-- chooses the head. Skips rows that are already due, so repeated calls terminate.
+UPDATE {parked} AS p
+SET state = CASE WHEN p.state <> 'dead' THEN p.state WHEN p.key_hash IS NULL THEN 'retry' ELSE 'held' END,
+    available_at = CASE WHEN p.state <> 'dead' OR p.key_hash IS NULL THEN clock_timestamp() END,
+    blocking = p.blocking AND p.state <> 'dead',
+    attempts = CASE WHEN p.state <> 'dead' THEN p.attempts ELSE 0 END
+WHERE p.pos = ANY (ARRAY(
+    SELECT p.pos FROM {parked} AS p
+    WHERE p.lane = $1::int AND (p.state = 'dead' OR p.available_at > statement_timestamp()){filter}
+    ORDER BY p.seq, p.pos
+    LIMIT $2::bigint))
+RETURNING p.key_hash`
+
+func (s *store) Requeue(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return 0, err
+	}
+	return s.change(ctx, db, s.filters().Requeue(filter), limit, s.sql.requeueLanes, v.sql.requeue)
+}
+
+const discardLanesSQL = `
+-- The lanes with rows to discard. Locks nothing.
+SELECT l.lane
+FROM {lane} AS l
+WHERE EXISTS (SELECT FROM {parked} AS p WHERE p.lane = l.lane{filter})
+ORDER BY l.lane`
+
+const discardSQL = `
+-- Runs under the lane row's lock.
+WITH gone AS (
+    DELETE FROM {parked}
+    WHERE pos = ANY (ARRAY(
+        SELECT p.pos FROM {parked} AS p
+        WHERE p.lane = $1::int{filter}
+        ORDER BY p.pos
+        LIMIT $2::bigint))
+    RETURNING *
+)` + beginCopySQL + `
+    INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
+    SELECT lane, seq, ` + content + `, attempts, 'discarded',
+        CASE WHEN state = 'scheduled' THEN '` + frozen.DueMark + `' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
+    FROM gone ORDER BY seq, pos` + endCopySQL
+
+func (s *store) Discard(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return 0, err
+	}
+	return s.change(ctx, db, s.filters().Parked(filter), limit, s.sql.discardLanes, v.sql.discard)
+}
+
+const findReadySQL = `
+-- Along ready's primary key, or its index on id. Locks nothing.
+SELECT r.seq, r.id FROM {ready} AS r
+WHERE r.lane = $1::int AND r.seq > $2::bigint{filter}
+ORDER BY r.lane, r.seq
+LIMIT (SELECT $3::bigint)`
+
+func (s *store) FindReady(ctx context.Context, db dialect.DB, filter dialect.Filter, lane int, after int64, limit int) ([]dialect.Ref, error) {
+	f := s.filters().Ready(filter)
+	if f.Empty() {
+		return nil, nil
+	}
+	return query(ctx, s.on(db), func(r *dialect.Ref) []any { return []any{&r.Place, uuidColumn{&r.ID}} },
+		s.sql.findReady.Numbered(f, "$", 3), f.After(lane, after, limit)...)
+}
+
+const discardReadySQL = `
+-- Runs under the lane row's lock, by ready's primary key.
+WITH gone AS (
+    DELETE FROM {ready}
+    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
+      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
+    RETURNING *
+)` + beginCopySQL + `
+    INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome)
+    SELECT lane, seq, ` + content + `, 0, 'discarded'
+    FROM gone ORDER BY seq` + endCopySQL
+
+func (s *store) DiscardReady(ctx context.Context, db dialect.DB, lane int, rows []dialect.Ref) (int, error) {
+	ids := make([]string, len(rows))
+	for i := range rows {
+		ids[i] = uuidText(rows[i].ID)
+	}
+	v, err := s.variant(ctx, db)
+	if err != nil {
+		return 0, err
+	}
+	var n int
+	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		if err := s.lockLane(ctx, tx, lane); err != nil {
+			return false, err
+		}
+		discarded, err := exec(ctx, tx, v.sql.discardReady, lane, sqlstore.Places(rows), ids)
+		n = int(discarded)
+		return true, err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return n, nil
+}
+
+const lockLaneSQL = `
+-- Waits for the lane row's lock.
+SELECT lane FROM {lane} WHERE lane = $1::int FOR UPDATE`
+
+// lockLane locks a lane's row. The server frees it if the operator's machine vanishes.
+func (s *store) lockLane(ctx context.Context, tx *sql.Tx, lane int) error {
+	if err := run(ctx, tx, idleTimeoutSQL); err != nil {
+		return err
+	}
+	return run(ctx, tx, s.sql.lockLane, lane)
+}
+
+// change runs a statement in each lane that find selects, under the lane row's lock, until limit
+// rows have changed.
+func (s *store) change(ctx context.Context, db dialect.DB, f *sqlstore.Where, limit int, find, statement sqlstore.Filtered) (int, error) {
+	if f.Empty() {
+		return 0, nil
+	}
+	lanes, err := query(ctx, s.on(db), sqlstore.One[int], find.Numbered(f, "$", 0), f.After()...)
+	if err != nil {
+		return 0, err
+	}
+	return sqlstore.LaneByLane(lanes, limit, func(lane, most int) (n int, err error) {
+		_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+			if err := s.lockLane(ctx, tx, lane); err != nil {
+				return false, err
+			}
+			n, err = s.changeLane(ctx, tx, statement, f, lane, most)
+			return true, err
+		})
+		return n, err
+	})
+}
+
+// changeLane runs a statement in a locked lane, and gives each changed key its head.
+func (s *store) changeLane(ctx context.Context, tx *sql.Tx, statement sqlstore.Filtered, f *sqlstore.Where, lane, most int) (int, error) {
+	keys, n, err := changeParked(ctx, tx, statement.Numbered(f, "$", 2), f.After(lane, most)...)
+	if err != nil {
+		return 0, err
+	}
+	if err := run(ctx, tx, noScanSQL); err != nil {
+		return 0, err
+	}
+	return n, s.promote(ctx, tx, lane, keys)
+}
