@@ -33,6 +33,8 @@
 // publish connect it to a broker, as [github.com/outbox-suite/outbox/publish/kafka] does. Any number of
 // relays may serve one outbox. [github.com/outbox-suite/outbox/shop] serves many outboxes in one process.
 //
+// [github.com/outbox-suite/outbox/dialect] explains the protocol by which relays claim, publish and settle messages.
+//
 // # Consuming
 //
 // After a fault a message may arrive twice, under the same id. Three packages remove

@@ -1,5 +1,9 @@
 package outbox
 
+// This file makes an Outbox. To follow a message from there to the broker, read the protocol in dialect/doc.go:
+// enqueue, poll, claim, read, publish, settle and release. write.go enqueues, and package relay takes the other steps.
+// Each engine's lease.go has its claim. doc.go lists this package's files.
+
 import (
 	"cmp"
 	"context"
@@ -52,7 +56,7 @@ type Config struct {
 const DefaultPrefix = "outbox"
 
 // Outbox writes messages together with business changes, and lets operators manage
-// them. It is safe for concurrent use.
+// them. It is safe for concurrent use. Package [dialect] explains how relays claim and deliver the messages.
 type Outbox struct {
 	engineHolder
 	consumerSeat //nolint:unused // handling.TakeSeat uses it

@@ -1,32 +1,93 @@
-// Package dialect is the interface between the outbox and a database engine.
+// Package dialect defines the outbox's protocol: the operations that a database engine performs for
+// producers, relays, consumers and operators. A [Dialect] is one engine. Binding it to a set of
+// [Tables] yields a [Store], which has the operations.
 //
-// An engine performs operations; it does not hand out SQL. Binding a [Dialect] to a set of
-// [Tables] yields a [Store]. Bind renders every statement once, and refuses names that the
-// engine cannot quote. After that, only plain data passes to and from the engine.
+// # Tables and lanes
+//
+// A message is in one of three tables. It is ready while it waits only for a relay. It is parked while it
+// waits for its time, a retry, an operator or an older message of its key. It is done once it is
+// published or discarded. The database gives each ready message a rising number, its seq.
+//
+// The hash of a message's key picks one of a fixed number of lanes; see [LaneOfKey]. Relays claim
+// lanes, not messages. One relay owns a lane at a time, and reads it in seq order. That keeps each key in
+// order with any number of relays. Each lane has a row in the lane table, with its owner, the time when the
+// owner's lease ends, and its epoch, which counts its claims. Relays coordinate only through the database.
+//
+// # The protocol
+//
+// A producer takes the first step, and a relay the others. Each step names its file in a built-in engine's folder.
+//
+//  1. Enqueue. [Producer.Insert] adds the message in the caller's transaction, so the message exists
+//     only if the business change commits. See ENGINE/producer.go.
+//  2. Poll. [Lanes.Poll] lists the free lanes that have work. It keeps no lock, so several relays may
+//     see the same lane. See ENGINE/lease.go.
+//  3. Claim. [Lanes.Claim] locks one lane's row. If the lane is still free, it writes the relay's name and
+//     the lease's end, raises the epoch, and commits. The lane, the name and the epoch are the relay's [Lease].
+//     A claim skips a row that another session has locked, with SKIP LOCKED or with UPDLOCK and READPAST.
+//     On an engine with a single writer, it is one short write. See ENGINE/lease.go.
+//  4. Read. [Turn.Ready] returns the lane's ready messages in seq order, and [Turn.Due] the retries that
+//     are due. A read marks no message, and leaves no lock behind. See ENGINE/read.go. Before it,
+//     [Turn.Surface] makes delayed messages ready if they are due. See ENGINE/surface.go.
+//  5. Publish. The relay sends the messages to the broker: different keys at once, and each key in
+//     order. The engine has no part in this, and no transaction is open. If it takes long, [Lanes.Extend]
+//     renews the lease.
+//  6. Settle. [Turn.Settle] records the outcomes in one transaction, and renews the lease. Published
+//     messages move to the done table, or are deleted. Failed ones are parked. If a settle fails, the relay
+//     repeats the settle, not the publish. See ENGINE/settle.go.
+//  7. Release. The relay repeats steps 4 to 6 until the lane is idle or has had its turn. [Lanes.Release]
+//     then clears the owner. See ENGINE/lease.go.
+//
+// If a relay dies, its leases run out, and other relays claim its lanes. They publish again whatever it had not
+// settled. That is why delivery is at least once. A consumer drops the duplicates with [Inbox.Record].
+//
+// # The fence
+//
+// A stalled relay may wake up after another has claimed its lane. So Surface, Settle, Extend and Release take the
+// Lease. Each first locks the lane's row, and compares the owner and the epoch. If either differs, nothing
+// changes. That check is the fence. A check that does not lock is no fence, because a claim could commit right
+// after it. Operators' changes take the same lock.
+//
+// The fence protects the tables. It cannot take back a publish, so a stalled relay can still send duplicates.
+//
+// # Heads and held messages
+//
+// A failed message blocks its key, so that newer messages cannot overtake it. Its parked row, in the state [Retry]
+// or [Dead], has the column "blocking" set. The relay parks the key's newer messages in the state [Held], and the
+// blocking row is their head.
+//
+// Every transaction that adds or removes parked rows of a key ends by promoting. If the key has held rows and no
+// blocking one, the held row with the smallest seq becomes a blocking retry, due at once. So a held row always
+// has a head. See ENGINE/promote.go.
+//
+// # A first engine
+//
+// To deliver a first message, an engine needs a Dialect, and these methods of a Store:
+//
+//   - [Schema], which creates and checks the tables
+//   - [Producer] and [Lanes]
+//   - Ready, and Settle for published messages. Due and Surface may find nothing
+//
+// The rest of [Turn] adds retries and delays, [Operator] adds counts, repairs and retention, and [Inbox] serves
+// consumers. That completes a Store. The package's other interfaces add guards, features or speed. They are
+// optional, and callers find a store's with [As]. The [engine guide] gives an order of work, and the scenarios of
+// the conformance suite that check each part.
+//
+// An engine performs these operations with its own SQL, and shows none of it to a relay. The built-in engines also
+// describe their SQL to this module's shared code for searches, repairs and moves. That description is in
+// internal/engines/optional, and no delivery guarantee depends on it.
 //
 // # Rules every Store keeps
 //
-//   - Methods take durations, not instants: the database's clock measures leases
-//     and delays. The only instants are those read for display.
-//   - A Store never retries and never logs; its callers do. Between calls it keeps
-//     nothing but hints that make it faster.
-//   - Every method is safe for concurrent use.
-//   - Every write of a relay carries its [Lease] and changes nothing unless the
-//     lane row still holds that owner and epoch. The check locks the lane row
-//     first: a check that does not lock is not a fence.
-//   - A method that changes several rows does so in one transaction and, when it
-//     returns an error, has changed nothing, unless [Dialect.Classify] says
-//     [OutcomeUnknown] for that error. Every operation may be repeated after an
-//     unknown outcome: the second run does not repeat the first one's changes.
+//   - The database's clock measures leases and delays. So methods take durations, never a time from the caller's clock.
+//   - Every method is safe for concurrent use. Between calls, a Store keeps only what it has learned about
+//     the server, and hints that make it faster.
+//   - Callers log errors, and retry according to [Dialect.Classify]. A Store never logs. It may itself repeat work
+//     that is known to have had no effect, such as a transaction that lost a deadlock.
+//   - A method of Lanes or Turn makes all its changes or none. After an error it has made none, unless Classify says
+//     [OutcomeUnknown]. The caller may then repeat it: no message moves twice. Operators' methods may commit
+//     lane by lane.
 //   - After an error inside a transaction, only Rollback runs on it.
-//   - Errors are the driver's own or wrap them, so that errors.As reaches the
-//     driver's type. They never contain a payload.
+//   - Errors are the driver's own or wrap them, so that errors.As reaches the driver's type. They never contain a payload.
 //
-// # Head and held rows
-//
-// A parked row in state retry or dead that holds its key back has the column "blocking" set. Its
-// key is blocked: the key's newer messages become held rows, and the row is their head. Every
-// transaction that adds or removes parked rows of a key ends by promoting. If the key has held
-// rows and no blocking one, the held row with the smallest seq becomes a blocking row in state
-// retry, due at once. So a held row always has a head.
+// [engine guide]: https://github.com/outbox-suite/outbox/blob/main/docs/internals/writing-an-engine.md
 package dialect

@@ -34,11 +34,11 @@ type Candidate struct {
 // Lanes leases lanes to relays.
 type Lanes interface {
 	// Poll returns at most limit lanes that are free and have a ready message or
-	// a parked one that is due, least recently served first, without locking
-	// anything. A lane is free if it has no owner, its lease has expired, or the given owner holds it.
+	// a parked one that is due, least recently served first. It keeps
+	// no lock. A lane is free if it has no owner, its lease has expired, or it belongs to the given owner.
 	// The cost depends on the number of lanes only.
 	Poll(ctx context.Context, db DB, owner string, limit int) ([]Candidate, error)
-	// Pending reports whether any message is ready or due, and whether another owner holds
+	// Pending reports whether any message is ready or due, and, in held, whether another relay owns
 	// any lane.
 	Pending(ctx context.Context, db DB, owner string) (work, held bool, err error)
 	// Claim leases the lane for ttl and returns its new, higher epoch. It marks the lane as served, so that a

@@ -91,7 +91,7 @@ type Turn interface {
 	// count as moved. ok is false if the lease is lost.
 	Surface(ctx context.Context, db DB, lease Lease, limit int) (moved int, ok bool, err error)
 	// Due returns the lane's due retry rows, ordered by available_at. Each keyed row is
-	// followed directly by its key's held rows in seq order. These may be only a prefix of
+	// followed directly by its key's held rows in seq order. These may be only the first of
 	// the held rows; a later call returns the rest.
 	Due(ctx context.Context, db DB, lane int, limit Limit) ([]Row, error)
 	// Ready returns ready rows of the lane with seq above after, in seq order,

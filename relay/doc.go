@@ -1,5 +1,5 @@
 // Package relay delivers what the outbox holds: it claims lanes, publishes
-// their messages and settles the outcomes.
+// their messages and settles the outcomes. [github.com/outbox-suite/outbox/dialect] explains that protocol.
 //
 // Any number of relays, in one process or on many machines, may run against one
 // outbox. A lane has one owner at a time. No transaction is open and no row is locked

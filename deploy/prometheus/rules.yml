@@ -131,7 +131,7 @@ groups:
           severity: critical
         annotations:
           summary: Lanes of {{ or $labels.outbox $labels.job }} have messages and no relay takes them.
-          description: Leases have run out, or no lane is held, while messages wait.
+          description: Leases have run out, or no relay owns a lane, while messages wait.
           runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxlaneswithoutowner
 
       - alert: OutboxLeasesLost

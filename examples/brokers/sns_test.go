@@ -51,5 +51,5 @@ func consumeFromSNS(ctx context.Context, db *sql.DB) error {
 	return billing.Run(ctx)
 }
 
-// docs/deliver/brokers/sns.md quotes these functions.
+// These functions are only compiled. docs/deliver/brokers/sns.md quotes the first.
 var _ = []any{publishToSNS, consumeFromSNS}

@@ -5,23 +5,15 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/postgres"
-	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/shop"
-	"github.com/outbox-suite/outbox/sqlite"
 )
 
 // useOwnPool returns an outbox on the service's pool. The tables must exist.
@@ -37,36 +29,6 @@ func useOwnPool(ctx context.Context, db *sql.DB) (*outbox.Outbox, error) {
 }
 
 var _ = useOwnPool // it is only compiled
-
-// openOutbox opens a pool, and creates or upgrades the outbox's tables. The caller closes box.DB().
-func openOutbox(ctx context.Context, engine, dsn string) (*outbox.Outbox, error) {
-	var (
-		open func(string) (*sql.DB, error)
-		d    dialect.Dialect
-	)
-	switch engine {
-	case "postgres": // postgres://app@db:5432/shop
-		open, d = postgres.Open, postgres.New()
-	case "mysql": // mysql://app@db:3306/shop, also for MariaDB
-		open, d = mysql.Open, mysql.New()
-	case "sqlite": // shop.db
-		open, d = sqlite.Open, sqlite.New()
-	default:
-		return nil, fmt.Errorf("unknown engine %q", engine)
-	}
-	db, err := open(dsn)
-	if err != nil {
-		return nil, err
-	}
-	box, err := outbox.New(db, d, outbox.Config{})
-	if err == nil {
-		_, err = box.Migrate(ctx)
-	}
-	if err != nil {
-		return nil, errors.Join(err, db.Close())
-	}
-	return box, nil
-}
 
 // placeOrder stores an order and its message. Both commit, or neither does.
 func placeOrder(ctx context.Context, box *outbox.Outbox, id int64) error {
@@ -102,25 +64,6 @@ func withRelay(ctx context.Context, box *outbox.Outbox, publisher relay.Publishe
 	return errors.Join(err, <-stopped)
 }
 
-// run is the body of main. serve is your service, and must return when its context ends.
-func run(serve func(context.Context, *outbox.Outbox) error) (err error) {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	box, err := openOutbox(ctx, "postgres", os.Getenv("DSN"))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, box.DB().Close()) }()
-	publisher, err := nats.Connect(os.Getenv("NATS"), nats.Config{})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, publisher.Close()) }()
-	return withRelay(ctx, box, publisher, func(ctx context.Context) error { return serve(ctx, box) })
-}
-
-var _ = run // it needs servers, so it is only compiled
-
 // relayAll delivers the messages of several outboxes, on any engines, until ctx ends.
 func relayAll(ctx context.Context, boxes map[string]*outbox.Outbox, publisher relay.Publisher) error {
 	var entries []*shop.Entry
@@ -145,11 +88,7 @@ func relayAll(ctx context.Context, boxes map[string]*outbox.Outbox, publisher re
 // ordersOutbox returns an outbox on SQLite, beside the table of placeOrder.
 func ordersOutbox(t *testing.T) *outbox.Outbox {
 	t.Helper()
-	box, err := openOutbox(t.Context(), "sqlite", filepath.Join(t.TempDir(), "shop.db"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = box.DB().Close() })
+	box := outboxtest.New(t, outbox.Config{})
 	if _, err := box.DB().ExecContext(t.Context(), "CREATE TABLE orders (id INTEGER PRIMARY KEY)"); err != nil {
 		t.Fatal(err)
 	}

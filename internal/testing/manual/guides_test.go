@@ -11,7 +11,7 @@ import (
 )
 
 // Each file that a package's guide names exists, in the package's folder or from the top of the repository.
-// A name may have a *, and that of a folder ends in a slash.
+// A name may have a *, and that of a folder ends in a slash. ENGINE stands for the folder of each engine.
 func TestGuidesNameFiles(t *testing.T) {
 	inDocs(t)
 	isName := regexp.MustCompile(`^[a-z][\w/*-]*(\.go|\.sql|\.yml|/)$`).MatchString
@@ -27,6 +27,13 @@ func TestGuidesNameFiles(t *testing.T) {
 		}
 		for word := range strings.FieldsSeq(guideOf(t, path)) {
 			name := strings.Trim(word, "(),.:;")
+			if file, ok := strings.CutPrefix(name, "ENGINE/"); ok {
+				for _, engine := range []string{"postgres", "mysql", "sqlserver", "oracle", "sqlite"} {
+					if !hasFile("../"+engine, file) {
+						t.Errorf("%s names %s, which %s lacks", path, name, engine)
+					}
+				}
+			}
 			if !isName(name) {
 				continue
 			}

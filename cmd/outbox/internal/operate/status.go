@@ -49,8 +49,8 @@ a lane.
 The line PAUSED shows a pause, and the line "control" a rate limit or a TTL. Status
 warns of a pause that seems forgotten, and of a relay that will not obey.
 
-A relay holds a lane only while working on it, so an idle outbox usually has no held
-lanes. A lane is expired if its relay did not release it; any relay can take it
+A held lane is one that a relay owns while it works on it, so an idle outbox usually
+has none. A lane is expired if its relay did not release it; any relay can take it
 over. If more relays run than there are lanes, ADVICE says how to get more lanes.
 
 If a relay meets a message with a wrong key_hash, status warns for a day. That needs
