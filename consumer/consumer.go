@@ -82,7 +82,7 @@ package consumer
 //   - open.go prepares the tables, and ready.go says whether handlers can run. advice.go fits an outbox's remedies to Open.
 //   - run.go runs the receiver and the relay, and concurrency.go says how many calls that relay gets.
 //   - empty.go ends a run with UntilEmpty, once broker.go and traffic.go say that the consumer has caught up.
-//   - handle.go registers handlers, and settings.go has their limits. unknown.go has the types without one.
+//   - handle.go registers handlers, and settings.go has their limits. unhandled.go has the types without one.
 //   - share.go says whose transactions may be shared. middleware.go wraps handlers, and errors.go marks their errors.
 //   - apply.go takes a relay's messages. transaction.go records them, and call.go calls the handler.
 //   - internal/handling/once/ retries that transaction, and resolves a commit without an answer.

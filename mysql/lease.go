@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
-// Poll returns lanes to claim. It locks nothing.
+// Poll returns lanes to claim. It locks nothing. floors.go has its statements.
 func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int) ([]dialect.Candidate, error) {
 	return s.PollAbove(ctx, db, owner, dialect.Floors{}, limit)
 }

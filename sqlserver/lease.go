@@ -111,6 +111,7 @@ func (s *store) Pending(ctx context.Context, db dialect.DB, owner string) (work,
 	return work, held, err
 }
 
+// claimSQL locks the row with UPDLOCK, or skips it with READPAST. fragments.go has the hints.
 const claimSQL = `
 -- Locks one lane row by primary key. Skips it if another session holds the lock.
 SELECT l.epoch FROM {lane} AS l WITH (FORCESEEK, INDEX (1), ` + lockPast + `)
