@@ -1,5 +1,10 @@
 // Package handling holds what an outbox, a relay and a consumer tell each other about handlers. Its
-// folders hold the rest of what consumers use.
+// folders hold the rest of what consumers and receivers use.
+//
+//   - handling.go has the rules by which a relay calls a handler.
+//   - consumer.go identifies a consumer to relays.
+//   - record.go lets the record of a handler without a transaction outlast the handler's context.
+//   - seat.go keeps consumers with different names from running on one outbox.
 //
 // The released field relay.Class.Rules names this package, so its path must stay.
 package handling

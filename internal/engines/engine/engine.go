@@ -1,5 +1,5 @@
-// Package engine is the one door to an engine's store. [New] looks up all its optional interfaces, once, and puts
-// a default in the place of each that is missing. Other packages call the methods of the result.
+// Package engine gives other packages an engine's store. [New] looks up the store's optional interfaces once.
+// It puts a default in the place of some that are missing, and leaves the others nil; see the fields of [Engine].
 //
 // defaults.go holds the defaults. One that cannot do the job returns [ErrLacks]. An engine without a feature is much like
 // a schema without its table, so [Engine.Absent] recognizes both.

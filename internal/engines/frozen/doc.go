@@ -27,14 +27,19 @@
 //	lane that a move holds  the owner "outbox moving to NAME", "outbox moved to NAME"  move.go
 //	                        or "outbox moving here"
 //
-//	pause, pace or TTL      a control entry of the kind "rule"                         internal/operators/control/rule.go
-//	tenant's shelf          a rule whose destination begins with NUL and "tenant "     internal/operators/control/backlog.go
-//	booking of a pace       a control entry of the kind "pace"                         internal/operators/control/pace.go
-//	relay's confirmation    a control entry of the kind "relay"                        internal/operators/control/follower.go
-//	mark of handlers        the control entry "handlers"                               internal/operators/control/handlers.go
-//	last wrong hash         the control entry "key_hash"                               internal/operators/control/wronghash.go
-//	consumer's position     a control entry of the kind "position"                     internal/handling/position/
-//	receiver's report       a control entry, on an engine without a table for it       internal/engines/engine/reports.go
+// Other forms are entries of the control table:
+//
+//	pause, pace or TTL      the kind "rule"           internal/operators/control/rule.go
+//	tenant's shelf          a rule                    internal/operators/control/backlog.go
+//	booking of a pace       the kind "pace"           internal/operators/control/pace.go
+//	relay's confirmation    the kind "relay"          internal/operators/control/follower.go
+//	mark of handlers        the entry "handlers"      internal/operators/control/handlers.go
+//	last wrong hash         the entry "key_hash"      internal/operators/control/wronghash.go
+//	gap in the done table   the entry "no_retention"  internal/operators/control/retention.go
+//	consumer's position     the kind "position"       internal/handling/position/table.go
+//	receiver's report       the kind "report"         internal/engines/engine/reports.go
+//
+// The destination of a tenant's rule begins with NUL and "tenant ". Only an engine without a table for reports stores them here.
 //
 // The forms that every engine must know have their constants in package dialect. An engine's filters and counts
 // tell expired and shelved messages apart in SQL; see internal/engines/sqlstore/filter.go and internal/engines/sqlstore/expired.go.

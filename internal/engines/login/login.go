@@ -1,4 +1,5 @@
-// Package login gives the engines passwords and tokens that change while a pool is open.
+// Package login gives the engines passwords and tokens that change while a pool is open. It also reads the
+// DSN options for them, and for dialing through a proxy.
 // No error shows a secret, nor the path of its file, which may be a misplaced secret.
 package login
 

@@ -1,4 +1,5 @@
-// Package pool opens pools that stay within a server's limit on connections.
+// Package pool opens pools that stay within a server's limit on connections. It also replaces a pool's
+// connections after a failover, explains timeouts in a full pool, and finds a driver's connection inside its wrappers.
 package pool
 
 import (

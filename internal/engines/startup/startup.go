@@ -1,4 +1,5 @@
 // Package startup waits for a database that is slow or away when a service, relay or receiver starts.
+// It also warns if the engine lacks an interface that guards against a risk.
 package startup
 
 import (

@@ -2,6 +2,6 @@
 // are noisy, so it alternates between the two in one run and reports their ratio.
 //
 // [Measures] lists the measurements and [Run] takes them. A [Target] supplies the dialect and the
-// hand-written SQL, which package baseline has for some engines. Package trial holds the measures that
+// hand-written SQL, which package baseline has for the built-in engines. Package trial holds the measures that
 // bench/peers takes too. See docs/reference/performance.md for the method.
 package bench

@@ -1,7 +1,10 @@
-// Package passthrough carries what receivers, built-in sources and routers must say through users' wrappers.
+// Package passthrough carries what relays, receivers, routers and the built-in sources and publishers must
+// tell each other through users' wrappers.
 //
 // A wrapper holds its source, so nobody else can replace that with one that has other settings. And
 // a source must not reach past a wrapper of its sink to store messages. But all wrappers pass the context on.
+//
+// Answers travel as marks on errors: [OverQuota], [Unreachable] and [AfterLogin].
 package passthrough
 
 import (

@@ -1,5 +1,5 @@
 // Package secret reads DSNs, passwords and tokens from files, in the encodings that editors and shells use.
-// It also keeps them out of errors.
+// pem.go reads keys and certificates. redact.go removes URLs and other text that may hold a secret from errors.
 package secret
 
 import (

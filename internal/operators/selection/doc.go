@@ -19,6 +19,6 @@
 //   - replay.go replays one step of a list, or undoes a discard. copy.go gives the messages new ids.
 //   - order.go counts what a command does to the order of keys, and keys.go searches the tables for that.
 //   - undo.go selects the discarded messages that can safely return.
-//   - rest.go finds out whether a message can be edited.
+//   - rest.go finds out whether a message can be edited, and overdue.go whether it will expire instead of being sent.
 //   - notes.go words the warnings, and audit.go shortens a list of ids for the audit log.
 package selection

@@ -3,6 +3,9 @@
 // Where to change what:
 //
 //	condition.go             what the counts say about an outbox
+//	warnings.go, lanes.go    warnings, and the advice to add lanes
+//	waits.go                 the longest waits
+//	controls.go              an outbox's pauses, paces and TTLs
 //	explain.go               which waits a pause or a pace explains
 //	tenants.go               noisy tenants' backlogs, and the waits that they explain
 //	turn.go                  retries that have not failed

@@ -1,4 +1,10 @@
-// Package sqlrepair lists messages, and returns discarded ones to their place, in SQL databases.
+// Package sqlrepair lists, counts and restores messages in SQL databases. It builds its statements from an
+// engine's [optional.SQL].
+//
+//   - list.go lists messages, headers.go checks their headers, and content.go reads the content of done ones.
+//   - keys.go sums up the rows of keys.
+//   - backlog.go counts a consumer's backlog, and due.go searches by due time.
+//   - restore.go returns discarded messages to their place.
 package sqlrepair
 
 import (

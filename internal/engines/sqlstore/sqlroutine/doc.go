@@ -6,7 +6,7 @@
 //	PREFIX_cancel         takes back a delayed message, and reports whether it came in time
 //	PREFIX_inbox_record   records an id in the inbox, and reports whether it is new
 //
-// Each engine defines them in its file schema/routines.sql. They run in the caller's transaction
+// Each engine except SQLite defines them in its file schema/routines.sql. They run in the caller's transaction
 // and with the caller's rights. They check what Enqueue, Cancel and the inbox check, and refuse keys
 // and ids that a driver has mangled. A refusal reads "outbox: ARGUMENT reason: remedy", and never quotes
 // a key, a payload or a header's value.
