@@ -14,6 +14,8 @@ func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int
 	return s.PollAbove(ctx, db, owner, dialect.Floors{}, limit)
 }
 
+// The polls in floors.go use the fragments from dueSQL to servedSQL too.
+
 // dueSQL reports whether a lane has a parked row that is due. It reads the first entries of
 // parked_due_at.
 const dueSQL = `((SELECT p.available_at FROM {parked} AS p FORCE INDEX ({name:parked_due_at})

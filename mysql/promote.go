@@ -28,16 +28,6 @@ UPDATE (
 STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = d.pos
 SET p.state = 'held', p.blocking = 0, p.available_at = NULL`
 
-// promote makes the first row of each key its head. The caller holds the lane row's lock.
-func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
-	slices.Sort(keys)
-	keys = slices.Compact(keys)
-	if err := execList(ctx, tx, s.sql.demote, keys, lane); err != nil {
-		return err
-	}
-	return s.promoteHeld(ctx, tx, lane, keys)
-}
-
 const promoteSQL = `
 -- Makes the listed held rows heads, unless a blocking row precedes them.
 UPDATE (
@@ -50,6 +40,16 @@ UPDATE (
 ) AS d
 STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = d.pos
 SET p.state = 'retry', p.blocking = 1, p.available_at = UTC_TIMESTAMP(6)`
+
+// promote makes the first row of each key its head. The caller holds the lane row's lock.
+func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
+	slices.Sort(keys)
+	keys = slices.Compact(keys)
+	if err := execList(ctx, tx, s.sql.demote, keys, lane); err != nil {
+		return err
+	}
+	return s.promoteHeld(ctx, tx, lane, keys)
+}
 
 const firstHeldSQL = `
 -- Finds each key's first held row, or 0. Within an UPDATE, this would lock each deleted row that it passes.

@@ -64,6 +64,8 @@ func (s *store) settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 	})
 }
 
+// The statements below run after the fence, in its transaction, and use the primary key.
+
 const deleteParkedSQL = `
 DELETE p FROM ` + parkedRefs + `
 WHERE p.lane = ?`

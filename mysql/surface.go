@@ -17,11 +17,11 @@ type due struct {
 
 func (d *due) columns() []any { return []any{&d.pos, sqlstore.ID(&d.id), &d.taken} }
 
+// leaseSQL and dueScheduledSQL run before the fence. Surface's other statements run after it.
+
 const leaseSQL = `
 -- Reports whether the lease is held. Locks nothing.
 SELECT COUNT(*) FROM {lane} WHERE lane = ? AND owner = ? AND epoch = ?`
-
-// Surface's statements run after the fence, except for dueScheduled.
 
 const dueScheduled = `
 SELECT p.pos, p.id, (SELECT 1 FROM {ready} AS r FORCE INDEX ({name:id}) WHERE r.id = p.id LIMIT 1) IS NOT NULL

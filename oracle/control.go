@@ -23,7 +23,7 @@ func (s *store) Clock(ctx context.Context, db dialect.DB) (at time.Time, err err
 	return at, err
 }
 
-// The entries of pauses and paces are found by their primary key.
+// Control entries are found by their primary key.
 
 const entriesSQL = `
 SELECT e.name, e."NUMBER", e.value FROM {control} e WHERE e.kind = ?`

@@ -14,7 +14,7 @@ import (
 // The statements in this file run after the fence of lease.go, in its transaction, and use the primary key.
 // The id distinguishes a row from one that has taken its place.
 
-// settleSQL runs after the fence.
+// settleSQL renews the lease.
 const settleSQL = `
 UPDATE {lane} SET lease_until = ` + later + `, served_at = ` + now + ` WHERE lane = ?`
 

@@ -68,7 +68,8 @@ func (v *variant) fenceIn(ctx context.Context, tx *sql.Tx, f fence) ([]int, erro
 	return fenced, v.archiveOnCitus(ctx, tx, f.apart, fenced)
 }
 
-// A settlement starts with one of these two statements. If it holds only published ready rows, it needs no other.
+// A settlement starts with settleSQL or settleArchiveSQL, which hold the fence. If the settlement has only
+// published ready rows, it needs no other statement.
 
 const settleSQL = `
 -- The fence locks and renews the newest version of the lane row before any other row

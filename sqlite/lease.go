@@ -9,14 +9,13 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
-// A lane without an owner is free, whatever its lease_until says.
-
 // dueSQL reports whether the lane has a parked row that is due. It reads at most two
 // entries of parked_due.
 const dueSQL = `EXISTS (SELECT 1 FROM {parked} AS p
                WHERE p.lane = l.lane AND p.state IN ('scheduled', 'retry') AND p.available_at <= ` + now + `)`
 
-// freeSQL reports whether the relay ?1 may claim the lane.
+// freeSQL reports whether the relay ?1 may claim the lane. A lane without an owner is free, whatever its
+// lease_until says.
 const freeSQL = `(l.owner = '' OR l.lease_until <= ` + now + ` OR l.owner = ?1)`
 
 // pollSQL reads, per lane, at most one entry of ready_lane and two of parked_due. A lane

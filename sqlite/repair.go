@@ -23,8 +23,8 @@ func (s *store) Requeue(ctx context.Context, db dialect.DB, filter dialect.Filte
 	return s.eachLane(ctx, db, filter, where, limit, s.requeue)
 }
 
-// The steps of Requeue. A row without a seq becomes scheduled again, but stays dead if its
-// id has been scheduled since.
+// requeueUnplacedSQL schedules a row without a seq again. The row stays dead if its id has been
+// scheduled since.
 const requeueUnplacedSQL = `
 UPDATE OR IGNORE {parked} SET state = 'scheduled', available_at = ` + now + `, attempts = 0
 WHERE pos IN (SELECT value FROM json_each(?1)) AND seq IS NULL`

@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
-// firstRows, demote and promote make the first row of each key its head again. They run
+// firstRowsSQL, demoteSQL and promoteSQL make the first row of each key its head again. They run
 // under the lane row's lock, in every transaction that changed parked rows of these
 // keys.
 

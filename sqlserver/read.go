@@ -30,7 +30,7 @@ FROM OPENJSON(@p1) WITH (nth int '$.n', lane int '$.l', place bigint '$.p', id v
 ORDER BY n.nth`
 
 // Ready finds the rows' sizes and the blocked keys, and then reads the rows
-// that fit limit. See boundReadySQL and locking.go for the reasons.
+// that fit limit. For the reasons, see locking.go and the comment above boundReadySQL.
 func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) (rows []dialect.Row, err error) {
 	err = read(ctx, db, func(tx *sql.Tx) error {
 		choices, err := s.chooseAndLock(ctx, tx, lane, after, limit)
@@ -82,10 +82,11 @@ func (s *store) chooseAndLock(ctx context.Context, tx *sql.Tx, lane int, after i
 	return choices, s.lockToRead(ctx, tx, lane)
 }
 
-// With READ_COMMITTED_SNAPSHOT ON, Ready reads in five steps. They keep the order even if the setting has been
-// turned OFF since it was read. A scan then has no snapshot, so it could pass message n's place before it is
-// inserted and still find n + 1. Therefore boundReady first fixes the last seq to read. Every row up to it already
-// had its seq, so the previous message of its key committed before chooseReady starts.
+// With READ_COMMITTED_SNAPSHOT ON, Ready reads in five steps: boundReadySQL, chooseReadySQL, the lane row's lock,
+// blockedSQL and readySQL. They keep the order even if the setting has been turned OFF since it was read. A scan then
+// has no snapshot, so it could pass message n's place before it is inserted and still find n + 1. Therefore
+// boundReadySQL first fixes the last seq to read. Every row up to it already had its seq, so the previous message of
+// its key committed before chooseReadySQL starts.
 //
 // Blocked keys are read under the lane row's lock, or a key's head could move during the
 // read. Every change to parked rows, except scheduled ones, holds that lock.

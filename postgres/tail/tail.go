@@ -27,7 +27,7 @@ type Config struct {
 	// stream that is silent for three times as long is closed. At least 10ms. Default: 10s.
 	Every time.Duration
 	// RetryMin and RetryMax bound the delay before a stream restarts. The delay doubles,
-	// with jitter. Defaults: 250ms, 30s.
+	// with jitter. RetryMin is at least 1ms, and RetryMax at least RetryMin. Defaults: 250ms, 30s.
 	RetryMin, RetryMax time.Duration
 	// Observe, if set, receives events. It must not block.
 	Observe func(Event)
