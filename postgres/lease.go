@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"database/sql"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -88,4 +89,16 @@ func (s *store) Release(ctx context.Context, db dialect.DB, lease dialect.Lease)
 	}
 	_, err = exec(ctx, s.on(db), v.sql.release, lease.Lane, lease.Owner, lease.Epoch)
 	return err
+}
+
+const lockLaneSQL = `
+-- Waits for the lane row's lock.
+SELECT lane FROM {lane} WHERE lane = $1::int FOR UPDATE`
+
+// lockLane locks a lane's row. The server frees it if the operator's machine vanishes.
+func (s *store) lockLane(ctx context.Context, tx *sql.Tx, lane int) error {
+	if err := run(ctx, tx, idleTimeoutSQL); err != nil {
+		return err
+	}
+	return run(ctx, tx, s.sql.lockLane, lane)
 }

@@ -126,18 +126,6 @@ func (s *store) DiscardReady(ctx context.Context, db dialect.DB, lane int, rows 
 	return n, nil
 }
 
-const lockLaneSQL = `
--- Waits for the lane row's lock.
-SELECT lane FROM {lane} WHERE lane = $1::int FOR UPDATE`
-
-// lockLane locks a lane's row. The server frees it if the operator's machine vanishes.
-func (s *store) lockLane(ctx context.Context, tx *sql.Tx, lane int) error {
-	if err := run(ctx, tx, idleTimeoutSQL); err != nil {
-		return err
-	}
-	return run(ctx, tx, s.sql.lockLane, lane)
-}
-
 // change runs a statement in each lane that find selects, under the lane row's lock, until limit
 // rows have changed.
 func (s *store) change(ctx context.Context, db dialect.DB, f *sqlstore.Where, limit int, find, statement sqlstore.Filtered) (int, error) {
