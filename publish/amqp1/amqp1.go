@@ -35,8 +35,9 @@
 // # Errors
 //
 // A message that the broker releases has reached no queue, so its address counts as missing. A message that is too large
-// fails permanently. These cost no attempt: the outcome modified, a rejection without a reason, a full, disabled or
-// forbidden address, a second without credit, an internal error, a timeout, and the end of the link or the connection.
+// fails permanently, or costs an attempt if the broker ends the link for it.
+// These cost no attempt: the outcome modified, a rejection without a reason, a full, disabled or
+// forbidden address, a second without credit, throttling, an internal error, a timeout, and the end of the link or the connection.
 // Any other rejection costs an attempt.
 //
 // A full or forbidden address does not stop the others. A message that waits for credit may still arrive after it has failed.

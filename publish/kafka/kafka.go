@@ -44,8 +44,9 @@
 // # Transactions
 //
 // Config.TransactionalID adds a fence at the broker. Each lane has its own producer, whose
-// transactional id ends in the lane's number. A call uses one transaction, or several if a
-// message is refused. Once another relay has taken the lane and published, the broker refuses
+// transactional id ends in the lane's number. A call uses one transaction, or several if a message is refused,
+// a key has several topics, or a topic's messages exceed Config.MaxBytes.
+// Once another relay has taken the lane and published, the broker refuses
 // the previous relay's sends and commits. That error is [relay.Unavailable]: it costs no
 // attempt, leaves the messages in place and ends the turn. The database refuses that relay's
 // settlements as usual.

@@ -20,7 +20,7 @@
 // publisher's are cut. The remaining fields describe the broker.
 //
 // A scenario is skipped only if the target lacks a hook, the broker does not claim the feature,
-// or the publisher lacks the optional interface. The skip message says which.
+// or the publisher lacks the optional interface or keeps no connection. The skip message says which.
 //
 // Scenarios run sequentially, because most stop the broker. Each has its own topics. Their
 // names are stable.

@@ -85,11 +85,11 @@
 //     to 999999999. RabbitMQ 3 also takes -1 as a limit.
 //   - A classic queue without x-max-priority. Unless it has a single active consumer, the source consumes exclusively.
 //
-// The source refuses other queues, unless SourceConfig.SingleInstance is set. It learns a queue's arguments from
-// refused declarations, which the server logs. If it cannot learn them, it logs a warning and waits until the queue
-// has no other consumer. It also warns of a time to live, a length limit that drops messages, and a quorum queue
-// that leaves its delivery limit to the server. It cannot see policies: none may give the queue an expiry, a delivery
-// limit or delayed retries. In a quorum queue, messages with a higher priority overtake others, so give all
+// The source refuses other queues. With SourceConfig.SingleInstance, it reads any classic or quorum queue.
+// It learns a queue's arguments from refused declarations, which the server logs. If it cannot learn them, it logs a warning
+// and waits until the queue has no other consumer. It also warns of a time to live, a length limit that drops messages,
+// and a quorum queue that leaves its delivery limit to the server. It cannot see policies: none may give the queue an expiry,
+// a delivery limit or delayed retries. In a quorum queue, messages with a higher priority overtake others, so give all
 // messages of a key the same.
 //
 // The source reports a [receive.Loss] if a queue that it has read is missing, and if the queue has more readers

@@ -11,7 +11,7 @@
 // # Destinations
 //
 // Each route is a destination with its own circuit breaker. While a route's publisher is unavailable, its messages
-// are parked and the other routes continue. Routes with the same name share a breaker, and should share a publisher.
+// are parked and the other routes continue. Routes with the same name share a breaker, and must share a publisher.
 //
 // # Order
 //

@@ -34,8 +34,8 @@
 //   - 410 with Config.GonePause: [relay.Backpressure]. The publisher sends nothing more to
 //     that URL, as Standard Webhooks asks, and its messages wait.
 //   - 429 or 502 to 504 with Retry-After: [relay.Unavailable]. The publisher sends nothing
-//     to the host for that long, up to a year. With other answers, Retry-After delays only
-//     the message, up to relay.Config.RetryMax, and costs it an attempt.
+//     to the host for that long, up to a year, or an hour with [NewLookup]. With other answers, Retry-After
+//     delays only the message, up to relay.Config.RetryMax, and costs it an attempt.
 //   - 502 to 504, or no connection: [relay.Unavailable].
 //   - no answer in time: an outage, or with Config.CountTimeouts a failed attempt.
 //   - 3xx and other 4xx: [relay.Unavailable] for 30 seconds, or [relay.Backpressure] for
@@ -55,7 +55,7 @@
 //
 // To prevent server-side request forgery, the publisher connects only to public addresses and
 // those in Config.Allow. It checks the address at connection time, so DNS rebinding cannot
-// bypass the check.
+// bypass the check. Config.Transport turns the check off.
 //
 // A proxy may have any address. With one, the publisher still checks literal addresses, but the
 // proxy resolves names and must check them itself. Names must then be ASCII (xn--), since other
