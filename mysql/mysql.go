@@ -1,25 +1,30 @@
 // Package mysql keeps an outbox in MySQL 8.0.13 or newer, or in MariaDB 10.6 or
 // newer, through database/sql and github.com/go-sql-driver/mysql.
 //
-// The engine does not depend on DSN options or server defaults. The server computes times
-// in UTC and returns them as numbers. Text is stored as bytes, so character sets and
-// collations do not affect it. No decision uses a row count that clientFoundRows would
-// alter.
+// The engine does not depend on DSN options or server defaults, except for the few settings
+// that Outbox.Check reports. The server computes times in UTC and returns them as numbers.
+// Text is stored as bytes, so character sets and collations do not affect it. No decision
+// uses a row count that clientFoundRows would alter.
 //
 // The engine runs even reads in a transaction with an explicit isolation level. Otherwise
 // the server would finish a statement after its context ended, and a session with
-// autocommit=0 would keep its first snapshot forever. There are two exceptions. Releasing a
-// lane never waits for a row lock, and commits explicitly if needed. A poll, which returns
-// no messages, does without one shortly after a poll that had one.
+// autocommit=0 would keep its first snapshot forever. These do without one:
+//
+//   - the first try to release a lane, which waits for no row lock;
+//   - a poll, which returns no messages, shortly after a poll that had one;
+//   - a consumer's quick check that its record or revision is committed;
+//   - a [dialect.Watch], whose session has autocommit and short timeouts;
+//   - KILL, and some reads of settings, counters and the catalog.
 //
 // The schema is the database that holds the tables, by default the session's. The DSN must
 // name a database either way.
 //
 // # Limits
 //
-// A message too large for max_allowed_packet is refused before it is sent. The binary log
-// must not use STATEMENT format, which the servers refuse at READ COMMITTED. Multi-primary
-// clusters have rules of their own; see docs/reference/engines/mysql.md. TiDB and sharded Vitess are refused;
+// The engine refuses a message too large for max_allowed_packet before sending it, if the Tx
+// can query and the message has more than 256 KiB. The binary log must not use STATEMENT
+// format, which the servers refuse at READ COMMITTED. Multi-primary clusters have rules of
+// their own; see docs/reference/engines/mysql.md. TiDB and sharded Vitess are refused;
 // see docs/reference/engines/distributed.md.
 //
 // The seq column is AUTO_INCREMENT, which rises within and across inserts in every

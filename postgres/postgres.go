@@ -2,7 +2,7 @@
 // database/sql. [Open] uses pgx. Pools of lib/pq and of bun's pgdriver work too, but
 // cannot listen for wake-ups.
 //
-// It works through PgBouncer in transaction mode, because it keeps no session state between
+// It works through PgBouncer in transaction mode, because it needs no session state between
 // transactions. If a pooler loses prepared statements, the error names the remedy:
 // default_query_exec_mode=exec in the DSN. All other pgx modes work too.
 //

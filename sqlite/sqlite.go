@@ -17,7 +17,7 @@
 //
 // The file must be in WAL mode and on a local disk. Network file systems lack the shared
 // memory and locks that WAL needs, and cannot be detected. [dialect.Schema.Inspect] reports
-// every other unsuitable setting.
+// an unsuitable version, journal_mode, synchronous, busy_timeout or _txlock.
 //
 // A [dialect.Store] runs one write transaction at a time, so a process's workers queue in
 // memory instead of polling in SQLite's busy handler. Apart from the queue, it keeps only hints.

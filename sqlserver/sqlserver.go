@@ -13,8 +13,9 @@
 // UTC and returns them as numbers. No decision uses the driver's row count. Statements in a producer's
 // or consumer's transaction work at any isolation level.
 //
-// Relays wait for no open producer, whether READ_COMMITTED_SNAPSHOT is ON or OFF. If it is OFF, as in a new
-// database of SQL Server, lists, searches and repairs of messages may wait, and Outbox.Check warns of that.
+// Relays wait for no open producer, whether READ_COMMITTED_SNAPSHOT is ON or OFF, unless that producer
+// reuses the id of a delayed message just as it comes due. If the setting is OFF, as in a new database of
+// SQL Server, lists, searches and repairs of messages may wait, and Outbox.Check warns of that.
 //
 // # Routines
 //

@@ -32,7 +32,7 @@
 // A Tail needs:
 //   - wal_level = logical, or replica from PostgreSQL 19 on;
 //   - a user with the REPLICATION attribute;
-//   - a direct connection, since poolers do not forward replication;
+//   - a pgx pool with direct connections, since poolers do not forward replication;
 //   - room in max_wal_senders and max_replication_slots;
 //   - a publication (see [Publish]);
 //   - a synchronous_standby_names that does not match it (see [ErrSynchronous]).

@@ -3,13 +3,14 @@
 //
 //   - Migrate restores whatever it can derive: the rows of the lane and meta tables, and the id.
 //   - It refuses, and changes nothing, if a table is missing or a name belongs to something else.
+//     If only an optional step of an existing outbox needs that name, it still repairs, and then fails.
 //   - It restores no lane whose messages may have moved away.
 //   - No advice deletes a message or leaves one behind.
 //
-// Each engine still checks its own settings, storage and counters, once [Facts.Usable] allows that.
+// Each engine still checks its own settings and, once [Facts.Usable] allows that, its storage and counters.
 //
-// Migrate restores lost rows even while messages wait. If it refused, the operator could only type
-// the same INSERT by hand, or empty the tables.
+// Migrate restores lost rows even while messages wait, unless it cannot tell their number of lanes.
+// If it refused, the operator could only type the same INSERT by hand, or empty the tables.
 package diagnose
 
 import (

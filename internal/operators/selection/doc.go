@@ -2,7 +2,7 @@
 //
 // Relays move messages while a command runs, and the command's own steps make others match. So a command first
 // lists all matches into a [Set], and changes nothing until the list is complete. The list is read in short
-// transactions, because a long one would slow the relays.
+// transactions, because a long one would slow the relays. Some replays need no list, because a cursor fixes their messages.
 //
 // A bound on pos could not replace the list, because it does not stop a row from changing its state. The list is
 // not kept in a table, because that would make a dry run write.

@@ -1,4 +1,4 @@
-// Package spool sorts any number of records in bounded memory.
+// Package spool sorts any number of records in bounded memory, if it can write a temporary file.
 package spool
 
 import (
