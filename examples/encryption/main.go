@@ -7,7 +7,7 @@
 //
 // It uses envelope encryption. A short-lived data key seals the payloads. Each message
 // carries that key, wrapped by a key-encryption key, and the wrapping key's id. After a
-// rotation, the old key is needed only for messages still in flight.
+// rotation, keep the old key for as long as an older message may still be delivered, requeued or replayed.
 package main
 
 import (

@@ -1,6 +1,6 @@
 // Package position keeps how far a consumer has read a broker's log. A position lives in the consumer's database, and
 // moves in the transaction that stores its messages. So a database that loses commits loses their positions too.
-// Without access to the control table, positions stay in memory.
+// table.go stores them in the control table. Without access to that table, they stay in memory.
 package position
 
 import (
