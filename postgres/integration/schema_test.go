@@ -103,9 +103,10 @@ func TestPartitionedDone(t *testing.T) {
 		f.Exec(`CREATE TABLE {schema}.before PARTITION OF {done} FOR VALUES FROM (MINVALUE) TO ('2020-01-01')`)
 		f.Exec(`CREATE TABLE {schema}.after PARTITION OF {done} FOR VALUES FROM ('2020-01-01') TO (MAXVALUE)`)
 		f.CheckPartitionedDone(func() {
-			// Give the rows of both partitions the same ctids.
-			f.Exec(`WITH gone AS (DELETE FROM {done} WHERE pos > 3 RETURNING *) INSERT INTO {done} SELECT * FROM gone`)
-			f.Exec(`VACUUM FULL {done}`)
+			// Give the rows of both partitions the same ctids. VACUUM would keep old rows while another test has a snapshot.
+			f.Exec(`INSERT INTO {schema}.old OVERRIDING SYSTEM VALUE SELECT * FROM {done}`)
+			f.Exec(`TRUNCATE {done}`)
+			f.Exec(`INSERT INTO {done} SELECT * FROM {schema}.old`)
 			f.Is("shared ctids", f.Count(`SELECT count(*) FROM (SELECT ctid FROM {done} GROUP BY ctid HAVING count(*) > 1) AS t`), 3)
 		})
 	})

@@ -18,7 +18,8 @@ const Never time.Duration = math.MaxInt64
 // Shelved messages do not count. The search may stop at any message that is due in no more than the duration soon.
 //
 // It lists a page of messages, which takes one statement and is enough for most outboxes. If there are more, it
-// searches each lane by due time.
+// searches each lane by due time. While the table's statistics say that almost nothing is scheduled, a server may
+// read all scheduled messages for that page.
 func NextDue(ctx context.Context, o *outbox.Outbox, db dialect.DB, soon time.Duration) (time.Duration, error) {
 	const pageSize = 100
 	e := engine.Of(o)

@@ -13,7 +13,7 @@ import (
 var ownTables = []string{
 	"EditDuringMove", "EraseDuringMove", "Identity", "MoveHoldsLanes", "NewerSchema", "Reports", "Stamp", // they change the schema
 	"Discard", "ParkedFilters", "Purge", "SettleMoves", // they expect sequences to start at 1
-	"KeyCostFlat", "ShelfCostFlat", // deleted rows would count
+	"KeyCostFlat", "NextDueReadsFew", "ShelfCostFlat", // other tests' deleted rows and statistics would count
 }
 
 // Run runs the suite. It calls unmigrated for a new outbox without tables.
