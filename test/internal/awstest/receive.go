@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"log"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -83,14 +84,14 @@ func (l *layer) take(ctx context.Context, name string, request sqs.ReceiveMessag
 	}
 	for _, handle := range due {
 		if _, err := l.moto.SQS.ChangeMessageVisibility(ctx, &sqs.ChangeMessageVisibilityInput{QueueUrl: request.QueueUrl, ReceiptHandle: &handle}); err != nil {
-			return nil, err
+			return nil, stranded(name, err)
 		}
 	}
 	visibility := cmp.Or(request.VisibilityTimeout, 30)
 	request.WaitTimeSeconds, request.VisibilityTimeout = 0, hidden
 	answer, err := l.moto.SQS.ReceiveMessage(ctx, &request)
 	if err != nil {
-		return nil, err
+		return nil, stranded(name, err)
 	}
 	l.with(func() {
 		deadline := after(visibility)
@@ -100,6 +101,13 @@ func (l *layer) take(ctx context.Context, name string, request sqs.ReceiveMessag
 		q.empty = len(answer.Messages) == 0
 	})
 	return answer.Messages, nil
+}
+
+// stranded logs and returns an error of moto's. Messages may then stay hidden without a deadline, so
+// that a test waits for them in vain.
+func stranded(name string, err error) error {
+	log.Printf("awstest: moto has failed, and may keep messages of the queue %s hidden: %v", name, err)
+	return err
 }
 
 // lent reports whether a handle's deadline is still ahead. It needs the mutex.
@@ -155,14 +163,16 @@ func (l *layer) remove(ctx context.Context, name string, body []byte) (o outcome
 	defer l.turn.Unlock()
 	answer, err := l.moto.SQS.DeleteMessageBatch(context.WithoutCancel(ctx), &request)
 	if err != nil {
-		return o, err
+		return o, stranded(name, err)
 	}
 	l.with(func() { l.queue(name).empty = false })
 	for _, e := range answer.Successful {
 		o.Successful = append(o.Successful, success{ID: *e.Id})
 	}
 	for _, e := range answer.Failed {
-		o.fail(e.Id, refuse(*e.Code, aws.ToString(e.Message)))
+		refused := refuse(*e.Code, aws.ToString(e.Message))
+		o.fail(e.Id, refused)
+		_ = stranded(name, refused)
 	}
 	return o, nil
 }
