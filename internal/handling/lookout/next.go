@@ -17,25 +17,38 @@ const Never time.Duration = math.MaxInt64
 // NextDue returns the time until the first scheduled message or retry is due, which is negative if one is overdue.
 // Shelved messages do not count. The search may stop at any message that is due in no more than the duration soon.
 //
-// It lists a page of messages, which takes one statement and is enough for most outboxes. If there are more, it
-// searches each lane by due time. While the table's statistics say that almost nothing is scheduled, a server may
-// read all scheduled messages for that page.
+// If there are few such messages, it lists them. Otherwise it searches each lane by due time. It counts them
+// first, because a server may read all of them even for one page of a list.
 func NextDue(ctx context.Context, o *outbox.Outbox, db dialect.DB, soon time.Duration) (time.Duration, error) {
-	const pageSize = 100
 	e := engine.Of(o)
+	if !e.Has.Builtin {
+		return listNextDue(ctx, e.Store, db, soon)
+	}
+	stats, err := e.Store.Stats(ctx, db, duePage)
+	if err != nil {
+		return Never, err
+	}
+	if stats.Scheduled+stats.Retry < duePage {
+		return listNextDue(ctx, e.Store, db, soon)
+	}
+	return searchNextDue(ctx, sqlrepair.New(e.SQL(), db), o.Tables().Lanes)
+}
+
+// duePage is how many messages listNextDue reads at once.
+const duePage = 100
+
+// listNextDue is [NextDue] by a list of the messages.
+func listNextDue(ctx context.Context, store dialect.Store, db dialect.DB, soon time.Duration) (time.Duration, error) {
 	waiting := dialect.Filter{States: []string{dialect.Scheduled, dialect.Retry}}
 	due := Never
 	for after := int64(0); ; {
-		page, err := e.Store.Parked(ctx, db, waiting, after, pageSize)
+		page, err := store.Parked(ctx, db, waiting, after, duePage)
 		for i := range page {
 			due = min(due, page[i].DueIn.V)
 			after = page[i].Pos
 		}
-		if err != nil || len(page) < pageSize || due <= soon {
+		if err != nil || len(page) < duePage || due <= soon {
 			return due, err
-		}
-		if e.Has.Builtin {
-			return searchNextDue(ctx, sqlrepair.New(e.SQL(), db), o.Tables().Lanes)
 		}
 	}
 }
