@@ -5,9 +5,11 @@
 package awstest
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -20,6 +22,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/service/sns"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
@@ -61,7 +64,22 @@ type Client struct {
 func NewClient(address string) Client {
 	cfg := Config(address)
 	cfg.RetryMaxAttempts = 1
+	cfg.HTTPClient = bodyCopier{awshttp.NewBuildableClient()}
 	return Client{sqs.NewFromConfig(cfg), sns.NewFromConfig(cfg)}
+}
+
+// A bodyCopier sends a copy of each request's body. The SDK closes the original when the answer begins.
+// On a busy machine the transport still reads it then, fails, and cuts off the answer.
+type bodyCopier struct{ aws.HTTPClient }
+
+func (c bodyCopier) Do(r *http.Request) (*http.Response, error) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return nil, err
+	}
+	r = r.Clone(r.Context())
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return c.HTTPClient.Do(r)
 }
 
 // QueueURL returns a queue's URL. Only its path counts.
