@@ -126,6 +126,7 @@ func (f *Fixture) CheckClasses(own Causes) {
 				f.subtest(name, func(f *Fixture) {
 					// This statement waits for any statement that the previous case left running on the server.
 					f.Exec(LockThing)
+					f.DB = f.Open(f.DSN) // an earlier case's failed statement may have left a transaction open
 					err := byName[name](f)
 					if err == nil {
 						f.Fatalf("got no error, want one of the class %v", want)
