@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"strings"
 	"sync"
@@ -26,12 +27,14 @@ type picky struct {
 
 	mu    sync.Mutex
 	waits []time.Duration // of the healthy messages, until their requests
+	tried map[string]bool // the ids of the messages whose first request has ended
 }
 
 func newPicky(t *testing.T, stall, healthy time.Duration) *picky {
 	t.Helper()
-	h := &picky{stall: stall, healthy: healthy}
+	h := &picky{stall: stall, healthy: healthy, tried: map[string]bool{}}
 	h.service = newService(t, func(r *http.Request) (*http.Response, error) {
+		defer h.noteTried(r.Header.Get("Webhook-Id"))
 		body, _ := io.ReadAll(r.Body)
 		if bytes.Equal(body, []byte("slow")) && !h.cured.Load() {
 			return answerAfter(r, h.stall, http.StatusGatewayTimeout, nil)
@@ -43,6 +46,18 @@ func newPicky(t *testing.T, stall, healthy time.Duration) *picky {
 		return answerAfter(r, h.healthy, http.StatusOK, nil)
 	})
 	return h
+}
+
+func (h *picky) noteTried(id string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.tried[id] = true
+}
+
+func (h *picky) countTried() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.tried)
 }
 
 // start runs a relay with a new publisher.
@@ -81,8 +96,13 @@ func (h *picky) expect(when string, n int, longest time.Duration) {
 	h.waits = nil
 }
 
-const onePoll = 1250 * time.Millisecond
+const (
+	onePoll = 1250 * time.Millisecond
+	anyWait = time.Duration(math.MaxInt64)
+)
 
+// Until its first request, a slow message competes with the healthy ones, and chance decides who gets a slot.
+// After that, it delays none of them.
 func TestStalledMessagesLeaveRoom(t *testing.T) {
 	for _, c := range []struct{ stall, healthy time.Duration }{
 		{time.Hour, 20 * time.Millisecond},
@@ -97,10 +117,17 @@ func TestStalledMessagesLeaveRoom(t *testing.T) {
 					h.sendSlow(4)
 					h.sendHealthy(2)
 				}
-				h.sendHealthy(70)
-				h.expect("while the slow messages are found", 80, 2*time.Minute)
-				h.sendHealthy(50)
-				h.expect("later", 50, onePoll)
+				healthy := 10
+				for h.countTried() < 20+healthy {
+					if healthy == 300 {
+						t.Fatalf("after ten minutes, only %d of %d messages have had a request", h.countTried(), 20+healthy)
+					}
+					h.sendHealthy(1)
+					healthy++
+				}
+				h.expect("while the slow messages are found", healthy, anyWait)
+				h.sendHealthy(80)
+				h.expect("later", 80, onePoll)
 			})
 		})
 	}
@@ -147,7 +174,7 @@ func TestCountTimeouts(t *testing.T) {
 			}
 			h.cured.Store(true)
 			time.Sleep(time.Minute)
-			h.expect("after the cure", 60+20-dead, 1<<63-1)
+			h.expect("after the cure", 60+20-dead, anyWait)
 		})
 	}
 }
