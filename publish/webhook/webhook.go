@@ -68,8 +68,8 @@
 //
 // Each host gets Config.MinConcurrency requests at a time at first. The number rises while
 // the host keeps up, as far as the relay's Workers times PublishConcurrency. It falls when
-// answers slow down or fail. A message that runs out of time after waiting for its turn
-// gets [relay.Backpressure], which costs no attempt.
+// answers slow down or fail. A message waits for its turn for up to half of its timeout, and its request gets
+// the rest. If it then runs out of time, it gets [relay.Backpressure], which costs no attempt.
 //
 // Relays that share a publisher take turns, and so do the topics of each relay. A topic counts as
 // slow for a relay if its requests take over a second. Slow topics share a separate concurrency
@@ -82,6 +82,8 @@
 //
 // A topic's new messages and its retries count as two topics. Messages that have lately failed after more than a second
 // get only half of the slow topics' slots, so a few that always time out leave room for the others.
+// Until each has had its first request, they compete with the others, and a message that gets no slot may be
+// overtaken by those of other keys. A higher Config.MinConcurrency shortens that time.
 package webhook
 
 // Where to change what:
