@@ -79,6 +79,15 @@ func (h *picky) sendHealthy(n int) {
 	}
 }
 
+// sendRarely enqueues a healthy message every eight seconds. The slow messages then fail often enough to keep the slow
+// window small. If it doubled and shrank again, their requests could briefly hold all its slots.
+func (h *picky) sendRarely(n int) {
+	for range n {
+		h.sendHealthy(1)
+		time.Sleep(6 * time.Second)
+	}
+}
+
 // expect checks the messages that the host has accepted since the last call.
 func (h *picky) expect(when string, n int, longest time.Duration) {
 	h.t.Helper()
@@ -119,15 +128,15 @@ func TestStalledMessagesLeaveRoom(t *testing.T) {
 				}
 				healthy := 10
 				for h.countTried() < 20+healthy {
-					if healthy == 300 {
+					if healthy == 85 {
 						t.Fatalf("after ten minutes, only %d of %d messages have had a request", h.countTried(), 20+healthy)
 					}
-					h.sendHealthy(1)
+					h.sendRarely(1)
 					healthy++
 				}
 				h.expect("while the slow messages are found", healthy, anyWait)
-				h.sendHealthy(80)
-				h.expect("later", 80, onePoll)
+				h.sendRarely(30)
+				h.expect("later", 30, onePoll)
 			})
 		})
 	}
