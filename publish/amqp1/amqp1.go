@@ -10,7 +10,8 @@
 // prefix cloudEvents_, and its payload is one data section. [Decode] restores the message.
 //
 // The message-id is the message's id, with a suffix for a replay. Service Bus drops duplicates by it, if the
-// entity detects them. The publisher assumes that Service Bus remembers only the ids of messages that it has stored.
+// entity detects them, so there it ends in a hash of the source, the topic and the address.
+// The publisher assumes that Service Bus remembers only the ids of messages that it has stored.
 // Artemis drops duplicates only with Config.DuplicateID, and RabbitMQ drops none.
 //
 // The group-id is the key. Service Bus calls it the session id. A key that is empty, has more than 128 bytes or has
@@ -93,7 +94,7 @@ type Config struct {
 	// Properties names the message headers that also set the property of the same name: correlation_id, reply_to,
 	// reply_to_group_id, subject or content_encoding. Default: none.
 	Properties []string
-	// DuplicateID also sends the message-id as _AMQ_DUPL_ID, so that Artemis drops duplicates. That can lose a message:
+	// DuplicateID also sends an id in _AMQ_DUPL_ID, so that Artemis drops duplicates. That can lose a message:
 	// Artemis may remember the id of one that it refuses, and then accepts and drops the retry. Default: false.
 	DuplicateID bool
 }

@@ -96,7 +96,7 @@ func TestEncode(t *testing.T) {
 		for _, header := range []string{"x-named", "x-delay", "_AMQ_DUPL_ID", "JMSXGroupID", "CC"} {
 			m.Headers[header] = "1"
 		}
-		out, err := p.encode(&m)
+		out, err := p.encode(&m, m.Topic)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,6 +127,27 @@ func TestEncode(t *testing.T) {
 	}
 }
 
+func TestServiceBusGetsAnIDForEachTenant(t *testing.T) {
+	p := offline(t, Config{})
+	p.tokens = SharedAccessKey("policy", "key")
+	ids := make(map[any]bool)
+	for _, prefix := range []string{"one.", "two.", "one."} {
+		m := sample()
+		m.ID, m.Prefix = uuid.Max, prefix
+		out, err := p.encode(&m, "all")
+		if err != nil {
+			t.Fatal(err)
+		}
+		ids[out.Properties.MessageID] = true
+		if got := out.ApplicationProperties["cloudEvents_id"]; got != m.ID.String() {
+			t.Errorf("the event's id is %v, want %v", got, m.ID)
+		}
+	}
+	if len(ids) != 2 {
+		t.Errorf("two tenants and a repeat have the message-ids %v, want two", ids)
+	}
+}
+
 func TestServiceBusLimitsProperties(t *testing.T) {
 	p := offline(t, Config{})
 	p.tokens = SharedAccessKey("policy", "key")
@@ -138,7 +159,7 @@ func TestServiceBusLimitsProperties(t *testing.T) {
 		for _, headers := range all {
 			m := sample()
 			m.Headers = headers
-			if _, err := p.encode(&m); (err == nil) != fits {
+			if _, err := p.encode(&m, m.Topic); (err == nil) != fits {
 				t.Errorf("%d headers: got %v, want them to fit: %t", len(headers), err, fits)
 			}
 		}

@@ -52,8 +52,8 @@ func (p *Publisher) address(m *relay.Message) (string, error) {
 	return address, nil
 }
 
-// encode converts m for sending, with a copy of its payload.
-func (p *Publisher) encode(m *relay.Message) (*amqp.Message, error) {
+// encode converts m for sending to the address, with a copy of its payload.
+func (p *Publisher) encode(m *relay.Message, address string) (*amqp.Message, error) {
 	attributes, err := cloudevents.Attributes(p.cfg.Source, m)
 	if err != nil {
 		return nil, err
@@ -82,12 +82,13 @@ func (p *Publisher) encode(m *relay.Message) (*amqp.Message, error) {
 		}
 	}
 	if p.cfg.DuplicateID {
-		out.ApplicationProperties["_AMQ_DUPL_ID"] = out.Properties.MessageID
+		out.ApplicationProperties["_AMQ_DUPL_ID"] = event.BrokerID(p.cfg.Source, address, m)
 	}
 	if err := properties.Set(out.Properties, p.cfg.Properties, m.Headers); err != nil {
 		return nil, err
 	}
 	if p.tokens != nil {
+		out.Properties.MessageID = event.BrokerID(p.cfg.Source, address, m) // Service Bus drops duplicates by it
 		return out, checkProperties(out.ApplicationProperties)
 	}
 	return out, nil

@@ -67,7 +67,7 @@ func (c *call) wave(open []int) map[string]batch {
 			}
 			taken[m.Key] = true
 		}
-		encoded, err := c.p.encode(m)
+		encoded, err := c.p.encode(m, c.addresses[i])
 		if err != nil {
 			c.refuse(i, err)
 			continue

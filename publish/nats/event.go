@@ -35,7 +35,7 @@ func (p *Publisher) encode(m *relay.Message) (*nats.Msg, error) {
 			h[a.Name] = []string{a.Value}
 		}
 	}
-	h[nats.MsgIdHdr] = []string{event.DuplicateID(m)}
+	h[nats.MsgIdHdr] = []string{event.BrokerID(p.cfg.Source, subject, m)}
 	if p.cfg.Stream != "" {
 		h[nats.ExpectedStreamHdr] = []string{p.cfg.Stream}
 	}

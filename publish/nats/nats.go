@@ -29,9 +29,9 @@
 //     before it is acknowledged. If that is not enough, set sync_interval: always.
 //   - A stream with memory storage or async persist mode can lose acknowledged messages in a
 //     crash. Do not use one.
-//   - A stream acknowledges and drops a message whose id it has seen within its duplicate
-//     window, two minutes by default. That counts as success. A replay has a new deduplication
-//     id, so it gets through. Retries after the window are stored again; the consumer's inbox
+//   - A stream acknowledges and drops a message whose Nats-Msg-Id it has seen within its duplicate
+//     window, two minutes by default. That counts as success. The header stands for the event's id,
+//     source and subject, and a replay has a new one. Retries after the window are stored again; the consumer's inbox
 //     removes them.
 //   - A maximum age, or a stream limit with the discard policy old, can delete unread messages.
 //   - A stream without acknowledgements (no_ack) never accepts anything here.

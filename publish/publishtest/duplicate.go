@@ -13,6 +13,12 @@ var duplicateScenarios = []Scenario{
 		run:     duplicateArrivesOnce,
 	},
 	{
+		Name:    "Duplicate/OnlyARepeatIsDropped",
+		Promise: "messages with one id all arrive if their sources or topics differ, as those of two tenants may",
+		Needs:   []Need{Duplicates},
+		run:     onlyARepeatIsDropped,
+	},
+	{
 		Name:    "Duplicate/ReplayGetsThrough",
 		Promise: "a message that an operator replays arrives again, under the same id and marked as a replay",
 		run:     replayGetsThrough,
@@ -50,6 +56,20 @@ func duplicateArrivesOnce(t *trial) {
 		if n := count(got, ms[i].ID); n != 1 {
 			t.Errorf("message %d was published several times and arrived %d times", i+1, n)
 		}
+	}
+}
+
+func onlyARepeatIsDropped(t *trial) {
+	p, topics := t.publisher(), []string{t.Topic(), t.Topic()}
+	sources := []string{"/tenants/1", "/tenants/2"}
+	m := t.Message("", "key")
+	for _, m.Topic = range topics {
+		for _, m.Source = range sources {
+			t.accept(p, m)
+		}
+	}
+	for _, topic := range topics {
+		t.await(topic, "one id from two sources", func(got []Received) bool { return count(got, m.ID) >= len(sources) })
 	}
 }
 

@@ -91,7 +91,7 @@ type Target struct {
 	// invalid name. Optional.
 	Unroutable string
 	// Deduplicates claims that the broker drops the second of two messages with
-	// the same id.
+	// the same id, source and topic.
 	Deduplicates bool
 	// KeepsNil claims that a consumer can distinguish a nil payload from an empty one.
 	KeepsNil bool

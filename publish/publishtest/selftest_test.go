@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/publish/publishtest"
@@ -32,6 +34,7 @@ type breach struct {
 	shuffled   bool // stores a message ahead of an earlier one
 	repeats    bool // answers a duplicate with an error
 	forgetful  bool // drops a replay as if it were a duplicate
+	byIDAlone  bool // drops another source's message with the same id
 	foldsKeys  bool
 	trims      bool // removes white space from payloads
 	nilIsEmpty bool
@@ -242,9 +245,10 @@ var breaches = map[string]breach{
 		repeats: true,
 		fails:   []string{"Duplicate/IsSuccess", "Duplicate/ArrivesOnce", "Duplicate/ReplayGetsThrough"},
 	},
-	"a replay is a duplicate": {forgetful: true, fails: []string{"Duplicate/ReplayGetsThrough"}},
-	"changes messages":        {scribbles: true, fails: []string{"Concurrent/MessagesAreLeftAlone"}},
-	"loses under load":        {busyLoses: true, fails: []string{"Concurrent/ManyCallers"}},
+	"a replay is a duplicate":    {forgetful: true, fails: []string{"Duplicate/ReplayGetsThrough"}},
+	"a shared id is a duplicate": {byIDAlone: true, fails: []string{"Duplicate/OnlyARepeatIsDropped"}},
+	"changes messages":           {scribbles: true, fails: []string{"Concurrent/MessagesAreLeftAlone"}},
+	"loses under load":           {busyLoses: true, fails: []string{"Concurrent/ManyCallers"}},
 	"accepts when closed": {
 		closedTakes: true,
 		fails:       []string{"Close/AcceptsNothingAfterwards"},
@@ -381,7 +385,7 @@ func TestSkipsAndKnown(t *testing.T) {
 // target returns a new broker and its publisher.
 func target(t *testing.T, b breach, patience time.Duration) publishtest.Target {
 	t.Helper()
-	k := &broker{breach: b, topics: make(map[string][]publishtest.Received), seen: make(map[string]bool)}
+	k := &broker{breach: b, topics: make(map[string][]publishtest.Received), seen: make(map[identity]bool)}
 	if err := k.start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -429,6 +433,7 @@ const maxPayload = 1 << 20
 // request is what the publisher sends to the broker.
 type request struct {
 	Received publishtest.Received
+	Source   string
 	Expired  bool
 	NoData   bool // gob does not distinguish nil from empty
 }
@@ -445,10 +450,17 @@ type broker struct {
 	listener net.Listener
 	conns    map[net.Conn]bool
 	topics   map[string][]publishtest.Received
-	seen     map[string]bool
+	seen     map[identity]bool
 	fresh    []publishtest.Received // messages that become durable only at the next read
 	serial   int
 	refusals sync.Map // by topic: a func() string that returns the answer
+}
+
+// An identity is what the broker drops duplicates by.
+type identity struct {
+	id            uuid.UUID
+	replay        int
+	source, topic string
 }
 
 func (k *broker) start(ctx context.Context) error {
@@ -500,7 +512,7 @@ func (k *broker) kill() {
 		_ = c.Close()
 	}
 	for _, m := range k.fresh {
-		delete(k.seen, fmt.Sprint(m.ID, m.Replay))
+		maps.DeleteFunc(k.seen, func(id identity, _ bool) bool { return id.id == m.ID })
 	}
 	k.fresh = nil
 }
@@ -582,9 +594,12 @@ func (k *broker) take(r *request) string {
 		m.Payload = []byte(strings.TrimSpace(string(m.Payload)))
 	}
 	held, known := k.topics[m.Topic]
-	id := fmt.Sprint(m.ID, m.Replay)
+	id := identity{m.ID, m.Replay, r.Source, m.Topic}
 	if k.forgetful {
-		id = m.ID.String()
+		id.replay = 0
+	}
+	if k.byIDAlone {
+		id.source = ""
 	}
 	if refusal, ok := k.refusals.Load(m.Topic); ok {
 		if answer := refusal.(func() string)(); answer != "" {
@@ -771,7 +786,7 @@ func (p *publisher) one(ctx context.Context, c **conn, m relay.Message) error {
 		defer stop()
 	}
 	var a answer
-	err := (*c).enc.Encode(request{publishtest.Received{Message: m.Message, Replay: m.Replay}, p.expired.Load(), m.Payload == nil})
+	err := (*c).enc.Encode(request{publishtest.Received{Message: m.Message, Replay: m.Replay}, m.Source, p.expired.Load(), m.Payload == nil})
 	if err == nil {
 		err = (*c).dec.Decode(&a)
 	}

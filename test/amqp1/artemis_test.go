@@ -356,7 +356,9 @@ func (a artemis) duplicateID(t *testing.T) {
 	accept(t, p, m)
 	m.Replay++
 	accept(t, p, m)
-	a.holds(t, m.Topic, 2)
+	m.Source = "/another-tenant"
+	accept(t, p, m)
+	a.holds(t, m.Topic, 3)
 	if found, err := p.Probe(t.Context()); err != nil || len(found.Warnings) != 1 {
 		t.Errorf("Probe = %+v, %v, want a warning", found, err)
 	}

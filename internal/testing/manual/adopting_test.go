@@ -17,7 +17,7 @@ import (
 
 // snapshot enqueues an order's current state. The update only locks the row, so that
 // the snapshot takes its place among the order's changes.
-func snapshot(ctx context.Context, o *outbox.Outbox, order int64) error {
+func snapshot(ctx context.Context, o *outbox.Outbox, tenant string, order int64) error {
 	return o.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
 		var state string
 		err := tx.QueryRowContext(ctx, "UPDATE orders SET state = state WHERE id = $1 RETURNING state", order).Scan(&state)
@@ -27,7 +27,7 @@ func snapshot(ctx context.Context, o *outbox.Outbox, order int64) error {
 		key := fmt.Sprint("order-", order)
 		_, err = o.Enqueue(ctx, tx, outbox.Message{
 			// A stable id makes a repeated snapshot a duplicate.
-			ID:    uuid.NewSHA1(uuid.NameSpaceURL, []byte("urn:shop:snapshot-2026:"+key)),
+			ID:    uuid.NewSHA1(uuid.NameSpaceURL, []byte("urn:shop:snapshot-2026:"+tenant+":"+key)),
 			Topic: "orders", Key: key, Type: "order.snapshot", Payload: []byte(state),
 		})
 		return err
@@ -74,7 +74,7 @@ func TestSnapshots(t *testing.T) {
 				}
 			})
 			work.Go(func() {
-				if err := snapshot(t.Context(), o, i); err != nil {
+				if err := snapshot(t.Context(), o, "acme", i); err != nil {
 					t.Error(err)
 				}
 			})

@@ -17,7 +17,7 @@ type Promises struct{ areas, main []string }
 var Publishers = Promises{
 	areas: []string{"Accept", "Close", "Concurrent", "Duplicate", "Header", "Network", "Order", "Outage", "Pause", "Refuse", "Slow"},
 	main: []string{
-		"Accept/EverythingArrives", "Accept/PayloadIsExact", "Accept/AckedIsDurable", "Duplicate/IsSuccess",
+		"Accept/EverythingArrives", "Accept/PayloadIsExact", "Accept/AckedIsDurable", "Duplicate/IsSuccess", "Duplicate/OnlyARepeatIsDropped",
 		"Order/KeyInSequence", "Order/RunInSequence", "Order/RunStopsAtRefusal",
 		"Pause/LateRefusalIsNoAcceptance", "Refuse/TooLargeFailsAlone", "Refuse/UnknownTopic",
 	},

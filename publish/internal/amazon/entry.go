@@ -65,7 +65,7 @@ func (p *Publisher) encode(m *relay.Message, destination string) (e Entry, err e
 		return e, fmt.Errorf("the event has %d bytes, and AWS's limit is %d (1 MiB): send the payload by reference", e.bytes, MaxBytes)
 	}
 	if IsFIFO(destination) {
-		e.Group, e.Duplicate = new(event.OrderingKey(m, isGroup)), new(event.DuplicateID(m))
+		e.Group, e.Duplicate = new(event.OrderingKey(m, isGroup)), new(event.BrokerID(p.Source, destination, m))
 	}
 	return e, nil
 }

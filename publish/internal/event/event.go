@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strconv"
@@ -31,6 +32,14 @@ func DuplicateID(m *relay.Message) string {
 		return m.ID.String()
 	}
 	return m.ID.String() + "-replay-" + strconv.Itoa(m.Replay)
+}
+
+// BrokerID returns the id by which a broker drops duplicates: the [DuplicateID], and a hash of the event's source, its
+// topic and its destination. Tenants may use one id, and a broker remembers ids for a whole stream or queue, or passes
+// them on to the next. The argument source is the publisher's own.
+func BrokerID(source, destination string, m *relay.Message) string {
+	scope := sha256.Sum256([]byte(strings.Join([]string{cmp.Or(m.Source, source), m.Prefix, m.Topic, destination}, "\x00")))
+	return DuplicateID(m) + "-" + hex.EncodeToString(scope[:8])
 }
 
 // OrderingKey returns the key under which a broker keeps the message in order. That is the message's key if
