@@ -32,7 +32,8 @@ type Past struct {
 	Joined bool
 	// JoinedAt is when that first happened. It is zero if that is unknown.
 	JoinedAt time.Time
-	// CaughtUp is the last time whose waiting messages the consumer has all taken, by the counts of [Sink.Waiting]. It may be zero.
+	// CaughtUp is the last time whose waiting messages the consumer has all taken, by the counts of [Sink.Waiting]
+	// or, on Pub/Sub, by the messages' age. It may be zero.
 	CaughtUp time.Time
 	// Resume is where a group or subscription that has vanished must begin again, unless the source knows its position.
 	// Older messages were stored, and the inbox may have forgotten them. It is zero if CaughtUp is.

@@ -81,6 +81,15 @@ func (r *Receiver) noteWaiting(s *outbox.ReceiverState) {
 	}
 }
 
+// noteCaughtUp advances CaughtUp for a source that cannot count.
+func (r *Receiver) noteCaughtUp(upTo time.Time) {
+	r.change(func(s *outbox.ReceiverState) {
+		if upTo.After(s.CaughtUp) {
+			s.CaughtUp = upTo.UTC()
+		}
+	})
+}
+
 func (s *session) Past() Past {
 	state := s.r.State()
 	past := Past{Identity: s.r.shortIdentity(), Joined: state.Joined, JoinedAt: state.JoinedAt, CaughtUp: state.CaughtUp, Recent: state.Since}

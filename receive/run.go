@@ -56,6 +56,7 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 
 	receiving := position.WithKeeper(ctx, keeper{r.positions, r})
 	receiving = r.withSinkCheck(receiving)
+	receiving = passthrough.OnCaughtUp(receiving, r.noteCaughtUp)
 	for failures := 1; ; failures++ {
 		s := &session{r: r, watch: passthrough.WatchOf(ctx)}
 		began := time.Now()

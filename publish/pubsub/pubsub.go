@@ -54,8 +54,9 @@
 // acknowledgement deadline.
 //
 // The source refuses a subscription without message ordering. If it cannot read the settings at its start, it warns, pulls
-// anyway, and checks them later. It reports a loss if the subscription is deleted, expires or is detached, or if
-// its topic is deleted. It misses the loss if the subscription is created anew before it looks.
+// anyway, and checks them later. It reports a loss if the subscription is deleted, expires or is detached, if
+// its topic is deleted, or if the consumer is further behind than the retention. It misses the loss if the subscription
+// is created anew before it looks.
 package pubsub
 
 import (

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/outbox-suite/outbox/publish/internal/loss"
 	"github.com/outbox-suite/outbox/publish/internal/pull"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -26,6 +27,15 @@ type settings struct {
 	EnableMessageOrdering, Detached bool
 	DeadLetterPolicy                struct{ DeadLetterTopic string }
 	ExpirationPolicy                struct{ TTL string }
+
+	MessageRetentionDuration, TopicMessageRetentionDuration string
+}
+
+// retention returns how long a message waits for the subscription, or 0 if the settings do not say.
+func (s *settings) retention() time.Duration {
+	own, _ := time.ParseDuration(s.MessageRetentionDuration)
+	topic, _ := time.ParseDuration(s.TopicMessageRetentionDuration)
+	return max(own, topic)
 }
 
 // risks returns a warning for each setting that can lose messages.
@@ -44,7 +54,7 @@ func (s *settings) risks() (warnings []string) {
 }
 
 // Check reads the subscription's settings now and then. It refuses a subscription without order, and reports one that
-// gets no more messages.
+// gets no more messages or may have dropped some.
 func (q *subscription) Check(ctx context.Context) (int64, error) {
 	first := q.checked.IsZero()
 	if !first && time.Since(q.checked) < settingsHold {
@@ -58,7 +68,7 @@ func (q *subscription) Check(ctx context.Context) (int64, error) {
 		q.warn(ctx, "the source cannot see whether the subscription keeps order and messages: grant pubsub.subscriptions.get on it")
 		return -1, nil
 	case status(err) == notFound:
-		return -1, q.gone(ctx, q.joined || !first)
+		return -1, q.gone(ctx, q.past.Joined || !first)
 	case s.Detached:
 		return -1, q.lost(ctx, "detached", errors.New("it was detached from its topic, which has dropped its messages: create it anew, and send them again"))
 	case q.reorders.Load() && !q.unordered:
@@ -69,6 +79,13 @@ func (q *subscription) Check(ctx context.Context) (int64, error) {
 	case err != nil:
 		return -1, pull.Passing(fmt.Errorf("read its settings: %w", err))
 	}
+	memory := receive.MemoryOf(q.sink)
+	if expired := loss.Expired(q.name, q.past.CaughtUp, s.retention(), "--message-retention-duration"); expired.ID != "" {
+		if err := memory.Lost(ctx, expired); err != nil {
+			return -1, err
+		}
+	}
+	q.past = memory.Past()
 	q.extension.Store(max(s.AckDeadlineSeconds, int64(shortestDeadline/time.Second)))
 	for _, risk := range s.risks() {
 		q.warn(ctx, risk)
@@ -107,8 +124,8 @@ func (q *subscription) gone(ctx context.Context, existed bool) error {
 
 // lost reports a loss, and returns its reason. While the cause lasts, it is a new loss each day.
 func (q *subscription) lost(ctx context.Context, kind string, reason error) error {
-	loss := receive.Loss{ID: kind + " " + time.Now().UTC().Format(time.DateOnly), Topic: q.name, Reason: reason.Error()}
-	return errors.Join(reason, receive.MemoryOf(q.sink).Lost(ctx, loss))
+	lost := receive.Loss{ID: kind + " " + time.Now().UTC().Format(time.DateOnly), Topic: q.name, Reason: reason.Error()}
+	return errors.Join(reason, receive.MemoryOf(q.sink).Lost(ctx, lost))
 }
 
 // warn logs a warning once.

@@ -101,7 +101,7 @@ func (s *Source) with(settings passthrough.Settings) *Source {
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	passthrough.CheckSink(ctx, sink)
 	s = s.with(passthrough.SettingsOf(ctx))
-	q := &subscription{Source: s, sink: sink, name: cmp.Or(s.cfg.Subscription, sink.Consumer()), joined: receive.MemoryOf(sink).Past().Joined}
+	q := &subscription{Source: s, sink: sink, name: cmp.Or(s.cfg.Subscription, sink.Consumer()), past: receive.MemoryOf(sink).Past()}
 	if err := checkName(q.name); err != nil {
 		return fmt.Errorf("pubsub source: the consumer's name %w: name the subscription", err)
 	}
@@ -116,10 +116,10 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 // A subscription is the [pull.Queue] of one call of Receive.
 type subscription struct {
 	*Source
-	sink   receive.Sink
-	name   string
-	joined bool // the consumer has used the subscription before
+	sink receive.Sink
+	name string
 
+	past      receive.Past // at the start, or when Check last read the settings; the pulls may have caught up since
 	checked   time.Time    // when Check last asked for the settings, once it has had an answer
 	silent    atomic.Bool  // its last request has timed out
 	extension atomic.Int64 // in seconds

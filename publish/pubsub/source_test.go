@@ -9,8 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/sinktest"
+	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -92,6 +94,60 @@ func TestSettings(t *testing.T) {
 		if n := len(f.requests("get")); n > 3 {
 			t.Errorf("%s %v: the source read the settings %d times", c.verb, c.answer, n)
 		}
+	}
+}
+
+// A real receiver stops for a while, and its reports carry its past to the next run.
+func TestOutlastedRetentionIsALoss(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, c := range map[string]struct {
+		topic           string
+		behind, stopped time.Duration
+		losses          int
+	}{
+		"AtOnce":          {},
+		"Within":          {stopped: 13 * day},
+		"Beyond":          {stopped: 15 * day, losses: 1},
+		"BehindAndBeyond": {behind: 10 * day, stopped: 5 * day, losses: 1},
+		"TopicKeepsMore":  {topic: "2678400s", stopped: 15 * day},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				f := &fake{rule: func(r request) answer {
+					if r.verb == "get" {
+						return answer{200, `{"enableMessageOrdering":true,"messageRetentionDuration":"1209600s","topicMessageRetentionDuration":"` + c.topic + `"}`}
+					}
+					if r.verb == "pull" {
+						time.Sleep(20 * time.Second)
+					}
+					if r.verb != "pull" || c.behind == 0 {
+						return answer{}
+					}
+					sent := time.Now().Add(-c.behind).Format(time.RFC3339)
+					return answer{200, `{"receivedMessages":[{"ackId":"a","message":{"messageId":"1","publishTime":"` + sent + `"}}]}`}
+				}}
+				o := outboxtest.New(t, outbox.Config{})
+				run := func() int {
+					quiet := slog.New(slog.DiscardHandler)
+					source, err := NewSource(f.client(), endpoint, "shop", SourceConfig{Logger: quiet})
+					must(t, err)
+					r, err := receive.New(o, receive.Config{Name: "billing", Logger: quiet})
+					must(t, err)
+					ctx, cancel := context.WithTimeout(t.Context(), 70*time.Second)
+					defer cancel()
+					must(t, errors.Join(r.Run(ctx, source), r.Close()))
+					time.Sleep(time.Minute) // for the requests that were given up
+					return r.State().Losses
+				}
+				if n := run(); n != 0 {
+					t.Errorf("a new consumer has %d losses", n)
+				}
+				time.Sleep(c.stopped)
+				if n := run(); n != c.losses {
+					t.Errorf("got %d losses, want %d", n, c.losses)
+				}
+			})
+		})
 	}
 }
 

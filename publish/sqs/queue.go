@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"github.com/outbox-suite/outbox/publish/internal/amazon"
+	"github.com/outbox-suite/outbox/publish/internal/loss"
 	"github.com/outbox-suite/outbox/publish/internal/pull"
 	"github.com/outbox-suite/outbox/publish/internal/seldom"
 	"github.com/outbox-suite/outbox/receive"
@@ -73,11 +74,11 @@ func (q *queue) Check(ctx context.Context) (int64, error) {
 			q.log.WarnContext(ctx, "broker needs attention", "finding", risk)
 		}
 	}
-	if loss := q.loss(s, cmp.Or(past.CaughtUp, past.JoinedAt)); loss.ID != "" && loss.ID != q.reported {
-		if err := q.memory.Lost(ctx, loss); err != nil {
+	if lost := q.loss(s, cmp.Or(past.CaughtUp, past.JoinedAt)); lost.ID != "" && lost.ID != q.reported {
+		if err := q.memory.Lost(ctx, lost); err != nil {
 			return 0, err
 		}
-		q.reported = loss.ID
+		q.reported = lost.ID
 	}
 	q.created = s.created
 	return s.waiting, nil
@@ -89,20 +90,13 @@ func (q *queue) loss(s state, since time.Time) receive.Loss {
 	if !q.created.IsZero() {
 		anew = s.created.After(q.created) // this needs no clock of ours
 	}
-	switch {
-	case anew:
-		return receive.Loss{
-			ID: fmt.Sprint("created ", s.created.Unix()), Topic: q.Queue,
-			Reason: "the queue was deleted and created anew at " + s.created.UTC().Format(time.RFC3339) + ". Send the messages again that the old one still had",
-		}
-	case !since.IsZero() && s.retention > 0 && time.Since(since) > s.retention:
-		return receive.Loss{
-			ID: fmt.Sprint("expired ", since.Truncate(time.Hour).Unix()), Topic: q.Queue,
-			Reason: fmt.Sprintf("the consumer has not caught up since %s, and the queue drops messages after %v. Some since then may be gone: send them again, and raise MessageRetentionPeriod",
-				since.UTC().Format(time.RFC3339), s.retention),
-		}
+	if !anew {
+		return loss.Expired(q.Queue, since, s.retention, "MessageRetentionPeriod")
 	}
-	return receive.Loss{}
+	return receive.Loss{
+		ID: fmt.Sprint("created ", s.created.Unix()), Topic: q.Queue,
+		Reason: "the queue was deleted and created anew at " + s.created.UTC().Format(time.RFC3339) + ". Send the messages again that the old one still had",
+	}
 }
 
 func (q *queue) Pull(ctx context.Context, id string) (deliveries []receive.Delivery, handles []string, _ error) {

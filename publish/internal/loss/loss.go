@@ -41,6 +41,19 @@ func VanishedEarly(topic, what string) receive.Loss {
 	}
 }
 
+// Expired is the loss of a consumer that has not caught up for longer than its queue keeps messages, which the
+// setting decides. It is the zero loss if the consumer is not that far behind, or if either time is unknown.
+func Expired(queue string, caughtUp time.Time, retention time.Duration, setting string) receive.Loss {
+	if caughtUp.IsZero() || retention <= 0 || time.Since(caughtUp) <= retention {
+		return receive.Loss{}
+	}
+	return receive.Loss{
+		ID: fmt.Sprint("expired ", caughtUp.Truncate(time.Hour).Unix()), Topic: queue,
+		Reason: fmt.Sprintf("the consumer has not caught up since %s, and the broker drops messages after %v. Some since then may be gone: send them again, and raise %s",
+			caughtUp.UTC().Format(time.RFC3339), retention, setting),
+	}
+}
+
 // hourlyID returns an id that all reports of a loss in the current hour share.
 func hourlyID(kind, what string) string {
 	return fmt.Sprintf("%s %s %d", kind, what, time.Now().Truncate(time.Hour).Unix())

@@ -12,7 +12,6 @@ import (
 	"context"
 	"crypto/rand"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -84,14 +83,17 @@ func (l *loop) read(ctx, taking context.Context) error {
 		if err != nil {
 			return err
 		}
-		if len(deliveries) == 0 {
-			continue
+		oldest, uncounted := l.oldest(deliveries)
+		if len(deliveries) > 0 {
+			if err := l.store(ctx, deliveries, handles); err != nil {
+				return err
+			}
+			if err := l.ack(ctx, handles); err != nil {
+				return err
+			}
 		}
-		if err := l.store(ctx, deliveries, handles); err != nil {
-			return err
-		}
-		if err := l.ack(ctx, handles); err != nil {
-			return err
+		if uncounted && taking.Err() == nil { // a pull that was cut short shows nothing
+			passthrough.ReportCaughtUp(ctx, oldest)
 		}
 	}
 	return nil
@@ -123,7 +125,7 @@ func (l *loop) store(ctx context.Context, deliveries []receive.Delivery, handles
 			}
 		})
 	})
-	if l.areRecent(deliveries) {
+	if oldest, ok := l.oldest(deliveries); ok && !oldest.Before(l.began) {
 		ctx = passthrough.WithRecent(ctx)
 	}
 	if insister, ok := l.sink.(receive.Insister); ok {
@@ -132,10 +134,19 @@ func (l *loop) store(ctx context.Context, deliveries []receive.Delivery, handles
 	return l.sink.Store(passthrough.WithInsist(ctx), deliveries) // the sink may wrap a receiver's
 }
 
-// areRecent reports whether the queue shows that all deliveries were sent after the loop began.
-func (l *loop) areRecent(deliveries []receive.Delivery) bool {
+// oldest returns when the oldest of the deliveries was sent, or now if there is none. Only an [Uncounted] queue shows that.
+func (l *loop) oldest(deliveries []receive.Delivery) (oldest time.Time, ok bool) {
 	q, ok := l.queue.(Uncounted)
-	return ok && !slices.ContainsFunc(deliveries, func(d receive.Delivery) bool { return q.SentAt(d).Before(l.began) })
+	if !ok {
+		return time.Time{}, false
+	}
+	oldest = time.Now()
+	for _, d := range deliveries {
+		if sent := q.SentAt(d); sent.Before(oldest) {
+			oldest = sent
+		}
+	}
+	return oldest, true
 }
 
 func (l *loop) extend(ctx context.Context, handles []string) error {
