@@ -22,7 +22,7 @@ func publishToWebhook(ctx context.Context, box *outbox.Outbox) error {
 		return err
 	}
 	defer publisher.Close()
-	r, err := relay.New(box, publisher, relay.Config{})
+	r, err := relay.New(box, publisher, relay.Config{Destination: "hooks.example"})
 	if err != nil {
 		return err
 	}

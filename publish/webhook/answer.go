@@ -35,7 +35,7 @@ func verdict(answer *http.Response, longest time.Duration) error {
 	case delay > 0:
 		return err // the delay applies only to this message
 	case status == http.StatusTooManyRequests:
-		return relay.Backpressure(ambiguousError{err})
+		return relay.Backpressure(err)
 	case status >= 300 && status < 500:
 		return relay.Unavailable(ambiguousError{err})
 	}

@@ -135,7 +135,7 @@ func TestRetryAfterPausesTheEndpoint(t *testing.T) {
 
 // An endpoint may always refuse some messages. They must not keep the others paused.
 func TestRefusalsPauseOnlyAtFirst(t *testing.T) {
-	for _, status := range []int{302, 403, 404, 409, 429} {
+	for _, status := range []int{302, 403, 404, 409} {
 		bubble.Test(t, func(t *testing.T) {
 			p := simulated(t, nil, func(int) (time.Duration, int) { return 0, status })
 			for _, step := range []struct {

@@ -28,8 +28,6 @@ type Endpoint struct {
 // If lookup returns [ErrGone], the message is dead at once. Any other error, or an invalid secret, is [relay.Backpressure]:
 // the topic waits, and loses no attempts. Errors are logged and stored, so they must hold no URL or secret.
 //
-// A 429 concerns only its URL, however many URLs of the host give one, and never costs an attempt.
-//
 // A topic may move to another host, but lookup must not alternate between hosts. The relay looks nothing up while a topic
 // waits, so a Retry-After counts for an hour at most. A changed URL still waits until the old one's pause or Retry-After ends.
 func NewLookup(lookup func(ctx context.Context, topic string) (Endpoint, error), cfg Config) (Hosts, error) {
@@ -43,7 +41,6 @@ func NewLookup(lookup func(ctx context.Context, topic string) (Endpoint, error),
 	p.directory = &directory{lookup: lookup, keepFor: max(time.Hour, cfg.GonePause)}
 	p.endpoint = p.directory.last
 	p.urls.longestDelay = time.Hour
-	p.urls.free429 = true
 	return Hosts{p}, nil
 }
 

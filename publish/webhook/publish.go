@@ -49,7 +49,7 @@ func (c *call) publish(ctx context.Context, to target, m *relay.Message) error {
 	if err := c.away[host]; err != nil {
 		return err
 	}
-	if err := c.p.urls.check(m.Topic, to.url); err != nil {
+	if err := c.p.urls.check(to.url); err != nil {
 		return err // fail before taking a slot from the host's other endpoints
 	}
 	err := context.Cause(ctx)
@@ -77,7 +77,7 @@ func (p *Publisher) post(ctx context.Context, to target, m *relay.Message) error
 	if p.closed.Load() {
 		return relay.Unavailable(waves.ErrClosed)
 	}
-	if err := p.urls.check(m.Topic, to.url); err != nil {
+	if err := p.urls.check(to.url); err != nil {
 		return err // the URL was paused while this message waited for a slot
 	}
 	permit := passthrough.PermitOf(ctx)

@@ -41,6 +41,24 @@ func eachConstructor(t *testing.T, f func(*testing.T, constructor)) {
 	}
 }
 
+// An opener returns a publisher that posts to a.test, and the settings that its relay needs.
+type opener func(cfg webhook.Config) (relay.Publisher, relay.Config)
+
+// withEveryConstructor is like eachConstructor with [byName], but also uses New, whose one URL is a.test/one.
+func withEveryConstructor(t *testing.T, f func(*testing.T, opener)) {
+	t.Helper()
+	eachConstructor(t, func(t *testing.T, open constructor) {
+		f(t, func(cfg webhook.Config) (relay.Publisher, relay.Config) { return open(t, byName, cfg), relay.Config{} })
+	})
+	t.Run("New", func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
+			f(t, func(cfg webhook.Config) (relay.Publisher, relay.Config) {
+				return open(t, "http://a.test/one", cfg), relay.Config{Destination: "a.test"}
+			})
+		})
+	})
+}
+
 // byPath answers a path that is a number with that status, and a Retry-After of a day.
 func byPath(r *http.Request) (*http.Response, error) {
 	status := http.StatusOK
@@ -62,6 +80,7 @@ type service struct {
 	requests map[string]int  // by host and path
 	open     map[string]bool // the destinations' breakers
 	dead     []error
+	expired  int
 }
 
 func newService(t *testing.T, answer roundTrip) *service {
@@ -76,10 +95,10 @@ func newService(t *testing.T, answer roundTrip) *service {
 }
 
 // run starts a relay, whose publisher must have s as its Transport. By default a message has one attempt.
-func (s *service) run(hooks webhook.Hosts, cfg relay.Config) (stop func()) {
+func (s *service) run(p relay.Publisher, cfg relay.Config) (stop func()) {
 	s.t.Helper()
-	s.hooks = hooks
-	wrapped := relay.Wrap(hooks, func(ctx context.Context, ms []relay.Message, next relay.Publisher) []error {
+	s.hooks, _ = p.(webhook.Hosts)
+	wrapped := relay.Wrap(p, func(ctx context.Context, ms []relay.Message, next relay.Publisher) []error {
 		return next.Publish(ctx, ms)
 	})
 	cfg.MaxAttempts = max(1, cfg.MaxAttempts)
@@ -128,6 +147,8 @@ func (s *service) Observe(e relay.Event) {
 		if !s.mayDie {
 			s.t.Errorf("a message has lost its attempt: %v", e.Err)
 		}
+	case relay.Expired:
+		s.expired++
 	case relay.Failed:
 		secretFree(s.t, e.Err)
 	case relay.BreakerOpened:
@@ -163,6 +184,12 @@ func (s *service) deaths() []error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.dead
+}
+
+func (s *service) countExpired() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.expired
 }
 
 // count returns the number of requests to a host, or to a host and path.

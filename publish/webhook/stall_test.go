@@ -119,9 +119,9 @@ func TestStalledMessagesLeaveRoom(t *testing.T) {
 		{time.Hour, 1500 * time.Millisecond}, // the healthy messages need the slow slots too
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			withEveryConstructor(t, func(t *testing.T, open opener) {
 				h := newPicky(t, c.stall, c.healthy)
-				h.start(false, relay.Config{})
+				h.run(open(webhook.Config{Transport: h.service, Mode: webhook.Binary}))
 				for range 5 {
 					h.sendSlow(4)
 					h.sendHealthy(2)

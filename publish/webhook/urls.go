@@ -23,12 +23,10 @@ type urls struct {
 	gonePause    time.Duration
 	longestDelay time.Duration // that a Retry-After can cause
 	single       bool          // the publisher has only one URL, so its answers concern the whole host
-	free429      bool          // a 429 never costs an attempt, and never makes its host rest
 
 	gone     memo[struct{}]  // paused by a 410
 	limited  memo[struct{}]  // paused by a 429
 	episodes memo[time.Time] // when a series of ambiguous answers began
-	quotas   quotas
 }
 
 // localError is a failure that says nothing about the host's other URLs.
@@ -40,21 +38,17 @@ func isLocal(err error) bool { return errors.As(err, new(localError)) }
 
 // mayBeOverload reports whether err is a 429 without Retry-After. The host may then have too many requests at once.
 func mayBeOverload(err error) bool {
-	answer, ok := errors.AsType[ambiguousError](err)
-	return ok && errors.Is(answer.error, statusError(http.StatusTooManyRequests))
+	return errors.Is(err, statusError(http.StatusTooManyRequests)) && relay.AskedDelay(err) == 0
 }
 
-// check returns an error if u, the URL of a topic, is paused.
-func (s *urls) check(topic string, u *url.URL) error {
+// check returns an error if u is paused.
+func (s *urls) check(u *url.URL) error {
 	key := u.String()
 	if pause, ok := s.gone.get(key); ok {
 		return goneUntil(pause.until)
 	}
 	if pause, ok := s.limited.get(key); ok {
 		return localError{delayed(time.Until(pause.until))}
-	}
-	if wait := s.quotas.wait(topic, u); wait > 0 {
-		return localError{delayed(wait)}
 	}
 	return nil
 }
@@ -63,11 +57,6 @@ func (s *urls) check(topic string, u *url.URL) error {
 func (s *urls) record(topic string, u *url.URL, answer *http.Response) error {
 	err := verdict(answer, s.longestDelay)
 	status := answer.StatusCode
-	tooMany := status == http.StatusTooManyRequests
-	if tooMany && !s.single && relay.AskedDelay(err) > 0 {
-		return s.limit(topic, u, err)
-	}
-	s.quotas.answer(topic, u)
 	switch {
 	case status < 300, status >= 500:
 		return err
@@ -76,25 +65,13 @@ func (s *urls) record(topic string, u *url.URL, answer *http.Response) error {
 		return goneUntil(time.Now().Add(s.gonePause))
 	case s.single:
 		return s.judge("", err)
-	case tooMany && s.free429:
-		return localError{err}
+	case status == http.StatusTooManyRequests && relay.AskedDelay(err) > 0:
+		s.limited.keep(u.String(), struct{}{}, relay.AskedDelay(err))
+		return localError{relay.Backpressure(err)} // the relay then delays only this topic
 	default:
 		// A signed query may differ at each attempt. The topic tells apart the URLs that differ only in their query.
 		return localError{s.judge(u.Host+u.Path+" "+topic, err)}
 	}
-}
-
-// limit pauses a URL whose answer, err, has asked for a delay.
-func (s *urls) limit(topic string, u *url.URL, err error) error {
-	asked := relay.AskedDelay(err)
-	_, known := s.limited.get(u.String()) // a concurrent request has had the same answer
-	s.limited.keep(u.String(), struct{}{}, asked)
-	if !known && !s.free429 {
-		if rest := s.quotas.ask(topic, u, asked); rest > 0 {
-			return relay.RetryAfter(fmt.Errorf("%w, as did other urls before it, so the host rests for %v", err, rest), rest)
-		}
-	}
-	return localError{relay.Backpressure(err)} // the relay then delays only this topic
 }
 
 // judge turns an ambiguous answer into an ordinary failure once the episode that key names has lasted ambiguousFor.

@@ -75,7 +75,7 @@ func TestRetryAfterOfTheOnlyURLPausesAllTopics(t *testing.T) {
 }
 
 func TestRefusalsCostOtherURLsNothing(t *testing.T) {
-	for _, status := range []int{302, 401, 404, 429} {
+	for _, status := range []int{302, 401, 404} {
 		bubble.Test(t, func(t *testing.T) {
 			p, _ := refusingHost(t, status, "")
 			publishTo(t, p, "bad")
@@ -84,8 +84,8 @@ func TestRefusalsCostOtherURLsNothing(t *testing.T) {
 			if !costsAttempt(errs[0]) {
 				t.Errorf("status %d after a minute: got %v, want a failed attempt", status, errs[0])
 			}
-			if !relay.IsUnavailable(errs[1]) || relay.IsBackpressure(errs[1]) != (status == 429) || errs[2] != nil {
-				t.Errorf("status %d: the other URLs got %v, want an outage, or backpressure for a 429, and nil", status, errs[1:])
+			if !relay.IsUnavailable(errs[1]) || relay.IsBackpressure(errs[1]) || errs[2] != nil {
+				t.Errorf("status %d: the other URLs got %v, want an outage and nil", status, errs[1:])
 			}
 		})
 	}

@@ -33,23 +33,25 @@
 //   - 400, 410, 413, 415 and 422: [relay.Permanent]. The message is dead at once.
 //   - 410 with Config.GonePause: [relay.Backpressure]. The publisher sends nothing more to
 //     that URL, as Standard Webhooks asks, and its messages wait.
-//   - 429 or 502 to 504 with Retry-After: [relay.Unavailable]. The publisher sends nothing
-//     to the host for that long, up to a year, or an hour with [NewLookup]. With other answers, Retry-After
-//     delays only the message, up to relay.Config.RetryMax, and costs it an attempt.
+//   - 429: the message waits, and never loses an attempt. With Retry-After, the publisher sends
+//     nothing to that URL for that long. Without it, the answer is [relay.Backpressure], and
+//     lowers the host's concurrency.
+//   - 502 to 504 with Retry-After: [relay.Unavailable]. The publisher sends nothing
+//     to the host for that long.
 //   - 502 to 504, or no connection: [relay.Unavailable].
 //   - no answer in time: an outage, or with Config.CountTimeouts a failed attempt.
-//   - 3xx and other 4xx: [relay.Unavailable] for 30 seconds, or [relay.Backpressure] for
-//     429. After that, a failed attempt, so that a few refused messages cannot hold up the
-//     others. The 30 seconds start again once the URL has given no such answer for ten
-//     minutes. Redirects are not followed.
+//   - 3xx and other 4xx: [relay.Unavailable] for 30 seconds. After that, a failed attempt, so that
+//     a few refused messages cannot hold up the others. The 30 seconds start again once the URL
+//     has given no such answer for ten minutes. Redirects are not followed.
 //   - other 5xx, or no answer on a connection: a failed attempt, because the message may
 //     be the cause. By default a relay retries for about three days.
 //
-// A response's body is never logged or stored.
+// Retry-After counts for up to a year, or an hour with [NewLookup]. With other answers than 429 and 502 to 504, it
+// delays only the message, up to relay.Config.RetryMax, and costs it an attempt. A response's body is never logged or stored.
 //
 // With [Hosts], a 3xx or 4xx answer concerns only its URL, so the host's other URLs go on, and each topic has its
-// own 30 seconds. A 429 with Retry-After is [relay.Backpressure], and pauses that URL. Without Retry-After, it lowers the
-// host's concurrency. [NewHosts] and [NewLookup] each have a further rule for 429.
+// own 30 seconds. If a host has one quota for all its URLs, give it a rate limit. To end messages that
+// always get a 429, give them a TTL.
 //
 // # Allowed addresses
 //
@@ -95,7 +97,6 @@ package webhook
 //	guard.go                          which addresses are allowed
 //	answer.go                         what an HTTP status means
 //	urls.go                           what an answer does to later messages
-//	quota.go                          when a host's URLs seem to share a quota
 //	gate.go, window.go                how many requests a host gets at a time
 //	queue.go, stall.go                which request gets a host's next slot
 //	source.go, delivery.go            receiving
@@ -239,10 +240,6 @@ func New(endpoint string, cfg Config) (*Publisher, error) {
 // NewHosts returns a publisher that posts each message to endpoint(topic), a URL as for [New].
 // An empty or invalid URL fails the message permanently. The function is called concurrently,
 // at each attempt. The relay's loop calls it too, so use [NewLookup] if it can wait or fail.
-//
-// If three URLs of a host in a row answer 429 with Retry-After, they may share a quota. The whole host
-// then rests for that long, but for 30 seconds at most. After that, its other URLs go first. If the host
-// answers one of those without a delay, the limited URLs cause no further rest while they stay limited.
 func NewHosts(endpoint func(topic string) string, cfg Config) (Hosts, error) {
 	p, err := newPublisher(cfg)
 	if err != nil {
