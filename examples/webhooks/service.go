@@ -38,7 +38,6 @@ func (s *service) lookup(ctx context.Context, topic string) (webhook.Endpoint, e
 }
 
 func (s *service) deliver(ctx context.Context, cfg webhook.Config) error {
-	cfg.Minimal = true // customers see no keys, headers or counters
 	hooks, err := webhook.NewLookup(s.lookup, cfg)
 	if err != nil {
 		return err

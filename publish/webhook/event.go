@@ -123,7 +123,7 @@ func isReserved(name string) bool {
 	return false
 }
 
-// Decode restores a message from a [Publisher]'s request, except for its Age and what Config.Minimal
+// Decode restores a message from a [Publisher]'s request, except for its Age and what the minimal event
 // leaves out. Use [Verify] to authenticate the sender.
 func Decode(header http.Header, body []byte) (relay.Message, error) {
 	m, err := decode(header, body)

@@ -70,22 +70,22 @@ func Example() {
 	// order.placed 42: {"total":7}
 }
 
-// Each topic has a fixed endpoint. An outage of one host does not pause the others.
+// Each topic goes to one of your own services. An outage of one host does not pause the others.
 func ExampleNewHosts() {
-	registered := map[string]string{"customer.acme": "https://hooks.acme.example/orders"}
+	registered := map[string]string{"orders": "https://billing.example/orders"}
 	publisher, err := webhook.NewHosts(func(topic string) string { return registered[topic] }, webhook.Config{})
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	defer publisher.Close()
-	fmt.Println(publisher.Destination("customer.acme"))
-	for _, err := range publisher.Publish(context.Background(), []relay.Message{{Message: outbox.Message{ID: uuid.New(), Topic: "customer.gone", Type: "order.placed"}}}) {
+	fmt.Println(publisher.Destination("orders"))
+	for _, err := range publisher.Publish(context.Background(), []relay.Message{{Message: outbox.Message{ID: uuid.New(), Topic: "returns", Type: "order.placed"}}}) {
 		fmt.Println(relay.IsPermanent(err), err)
 	}
 	// Output:
-	// hooks.acme.example
-	// true webhook publisher: topic "customer.gone": it has no endpoint: name one, or correct the topic, then requeue the message
+	// billing.example
+	// true webhook publisher: topic "returns": it has no endpoint: name one, or correct the topic, then requeue the message
 }
 
 // A service handles signed webhooks once each, in order per key.

@@ -25,6 +25,9 @@ type Endpoint struct {
 // NewLookup returns a publisher that posts each message to the endpoint that lookup returns for its topic. It calls
 // lookup concurrently, at each attempt and within that attempt's timeout, so lookup may query a database.
 //
+// The endpoints count as your customers', and get the minimal event; see Config.Minimal. That has no key, so a [Source]
+// cannot keep the order. If they are your own services, set Config.Full.
+//
 // If lookup returns [ErrGone], the message is dead at once. Any other error, or an invalid secret, is [relay.Backpressure]:
 // the topic waits, and loses no attempts. Errors are logged and stored, so they must hold no URL or secret.
 //
@@ -34,6 +37,11 @@ func NewLookup(lookup func(ctx context.Context, topic string) (Endpoint, error),
 	if lookup == nil {
 		return Hosts{}, errors.New("webhook publisher: the lookup is nil")
 	}
+	if !cfg.Minimal && !cfg.Full && len(cfg.PlainHeaders) > 0 {
+		return Hosts{}, errors.New("webhook publisher: NewLookup sends none of a message's headers by default: " +
+			"leave out Config.PlainHeaders, or set Config.Full if the endpoints may see all keys, headers and counters")
+	}
+	cfg.Minimal = cfg.Minimal || !cfg.Full
 	p, err := newPublisher(cfg)
 	if err != nil {
 		return Hosts{}, err

@@ -65,7 +65,12 @@ func TestMinimalRequest(t *testing.T) {
 			Header: http.Header{"Authorization": {"Bearer ours"}}, Allow: loopback,
 		}
 		find := func(context.Context, string) (webhook.Endpoint, error) { return webhook.Endpoint{URL: s.URL}, nil }
-		for name, p := range map[string]relay.Publisher{"New": open(t, s.URL, cfg), "NewHosts": openFunc(t, find, cfg), "NewLookup": openLookup(t, find, cfg)} {
+		unset := cfg
+		unset.Minimal = false
+		for name, p := range map[string]relay.Publisher{
+			"New": open(t, s.URL, cfg), "NewHosts": openFunc(t, find, cfg), "NewLookup": openLookup(t, find, cfg),
+			"NewLookup by default": openLookup(t, find, unset),
+		} {
 			succeed(t, first(p.Publish(t.Context(), []relay.Message{telling()})))
 			succeed(t, webhook.Verify(got.Header, got.Body, time.Hour, secretNew))
 			for _, checked := range []string{"Webhook-Timestamp", "Webhook-Signature", "Content-Length", "Accept-Encoding"} {
@@ -99,10 +104,37 @@ func TestMinimalKeepsEveryPayload(t *testing.T) {
 	}
 }
 
-func TestMinimalRefusesPlainHeaders(t *testing.T) {
-	_, err := webhook.New("https://hooks.example", webhook.Config{Minimal: true, PlainHeaders: []string{"*"}})
-	if err == nil || !strings.Contains(err.Error(), "leave out Config.PlainHeaders") {
-		t.Errorf("got %v, want a refusal with its remedy", err)
+func TestWholeEvent(t *testing.T) {
+	requests := make(chan request, 1)
+	s := serve(t, func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		requests <- request{r.Header.Clone(), body}
+	})
+	find := func(context.Context, string) (webhook.Endpoint, error) { return webhook.Endpoint{URL: s.URL}, nil }
+	cfg := webhook.Config{PlainHeaders: []string{"X-Shard"}, Allow: loopback}
+	full := cfg
+	full.Full = true
+	m := telling()
+	delete(m.Headers, "broken")
+	for name, p := range map[string]relay.Publisher{"New": open(t, s.URL, cfg), "NewHosts": openFunc(t, find, cfg), "NewLookup": openLookup(t, find, full)} {
+		succeed(t, first(p.Publish(t.Context(), []relay.Message{m})))
+		r := <-requests
+		got, err := webhook.Decode(r.Header, r.Body)
+		if err != nil || got.Topic != m.Topic || got.Key != m.Key || got.Seq != m.Seq || r.Header.Get("X-Shard") != "3" {
+			t.Errorf("%s: got %v %s and %v, want the topic, the key, the sequence and the plain header", name, r.Header, r.Body, err)
+		}
+	}
+}
+
+func TestMinimalRefusesWhatItCannotSend(t *testing.T) {
+	for remedy, cfg := range map[string]webhook.Config{
+		"leave out Config.PlainHeaders, and put": {Minimal: true, PlainHeaders: []string{"*"}},
+		"or set Config.Full":                     {PlainHeaders: []string{"*"}},
+		"set one":                                {Minimal: true, Full: true},
+	} {
+		if _, err := webhook.NewLookup(byName, cfg); err == nil || !strings.Contains(err.Error(), remedy) {
+			t.Errorf("got %v, want a refusal with the remedy %q", err, remedy)
+		}
 	}
 }
 
@@ -125,7 +157,9 @@ func TestMinimalHidesOtherCustomersVolume(t *testing.T) {
 			bodies <- body
 		}
 	})
-	hooks := openHosts(t, func(topic string) string { return s.URL + "/" + topic }, webhook.Config{Minimal: true, Allow: loopback})
+	hooks := openLookup(t, func(_ context.Context, topic string) (webhook.Endpoint, error) {
+		return webhook.Endpoint{URL: s.URL + "/" + topic}, nil
+	}, webhook.Config{Allow: loopback})
 	succeed(t, outboxtest.Drain(t.Context(), box, hooks))
 
 	rest := func(body []byte) []byte {

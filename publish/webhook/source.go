@@ -53,9 +53,9 @@ type SourceConfig struct {
 //     full. The message may be stored all the same.
 //
 // Concurrent requests share a transaction. A key keeps its order, across any number of instances, if the sender
-// waits for each 204 before it sends the key's next message. A relay does so, but with Config.Minimal it sends no key.
-// The receiver then also derives another id from the attributes source and id. So a message that arrives both with and
-// without Config.Minimal may be handled twice.
+// waits for each 204 before it sends the key's next message. A relay does so, but the minimal event has no key; see Config.Minimal.
+// The receiver then also derives another id from the attributes source and id. So a message that arrives both whole and
+// minimal may be handled twice.
 //
 // The signature covers only the body, webhook-id and webhook-timestamp. The id of a plain message is its webhook-id.
 // Headers that are named like credentials or signatures are not stored, and neither are those that route a request.

@@ -11,9 +11,10 @@
 // also sent as request headers. [Decode] reads both modes.
 //
 // Those attributes tell much about the sender: sequence, for example, counts the messages of all
-// topics. For endpoints outside your organization, set Config.Minimal.
+// topics. Endpoints outside your organization should get the minimal event; see Config.Minimal. [NewLookup]
+// sends it by default.
 //
-// With Config.Minimal, the attribute source is always Config.Source, never the relay's. The id is still the message's
+// In the minimal event, the attribute source is always Config.Source, never the relay's. The id is still the message's
 // own, so that you can find a message that a customer asks about; a generated id holds a time and random bits.
 // webhook-id is that id even for a replay, so an endpoint drops a replay that it has seen. The order of each key,
 // Config.Header, Config.Credentials and the signature still apply.
@@ -139,8 +140,11 @@ type Config struct {
 	// Minimal sends only what an endpoint outside your organization needs: the payload, and the event's id, source,
 	// type, time and content type. The topic, the key, the message's headers and all counters stay private, so
 	// PlainHeaders must be empty. A [Source] gets no key, so its consumer handles the messages in any order.
-	// Default: false.
+	// Default: false, but [NewLookup] implies it unless Full is set.
 	Minimal bool
+	// Full makes [NewLookup] send the whole event, as [New] and [NewHosts] do. Set it only if all endpoints are
+	// your own services. Default: false.
+	Full bool
 	// Secrets sign every request. Each adds a signature, so secrets can be rotated. An HMAC
 	// secret is whsec_ and the base64 of 24 to 64 bytes. An ed25519 key is whsk_ and the base64
 	// of its 32-byte seed, or of the seed and the public key. Default: no signature.
@@ -240,6 +244,8 @@ func New(endpoint string, cfg Config) (*Publisher, error) {
 // NewHosts returns a publisher that posts each message to endpoint(topic), a URL as for [New].
 // An empty or invalid URL fails the message permanently. The function is called concurrently,
 // at each attempt. The relay's loop calls it too, so use [NewLookup] if it can wait or fail.
+//
+// Like New, it sends the whole event. For endpoints outside your organization, set Config.Minimal.
 func NewHosts(endpoint func(topic string) string, cfg Config) (Hosts, error) {
 	p, err := newPublisher(cfg)
 	if err != nil {
@@ -286,6 +292,9 @@ func newPublisher(cfg Config) (*Publisher, error) {
 	errs := []error{err}
 	if cfg.Mode != Structured && cfg.Mode != Binary {
 		errs = append(errs, fmt.Errorf("Config.Mode must be Structured or Binary, got %d", cfg.Mode))
+	}
+	if cfg.Minimal && cfg.Full {
+		errs = append(errs, errors.New("Config.Minimal and Config.Full exclude each other: set one"))
 	}
 	if cfg.Minimal && len(cfg.PlainHeaders) > 0 {
 		errs = append(errs, errors.New("Config.Minimal sends none of a message's headers: leave out Config.PlainHeaders, and put what the endpoint needs in the payload"))

@@ -28,6 +28,8 @@ var changes = []change{
 	{"/webhooks$", "a lasting 429 ends the job", "A webhook's 429 never costs an attempt"},
 	{"/webhooks$", "a lasting 429 leaves dead letters", "A webhook's 429 never costs an attempt"},
 	{"/webhooks$", "a host without quota gets few requests", "If a host has one quota for all its URLs"},
+	{"/webhooks$", "a lookup's endpoint gets the key", "If its endpoints are your own consumers, set `Config.Full` before you deploy."},
+	{"/webhooks$", "a lookup accepts plain headers", "`PlainHeaders` is refused without it."},
 }
 
 func TestChangesHaveUpgradeSteps(t *testing.T) {

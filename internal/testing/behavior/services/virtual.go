@@ -17,7 +17,7 @@ import (
 
 // timedServices wait for minutes. So they run in virtual time, on SQLite and without a network.
 var timedServices = map[string][]func(context.Context, *outbox.Outbox){
-	"webhooks":  {quotaUsedUp, lastingRefusal, oneLimitedURL},
+	"webhooks":  {quotaUsedUp, lastingRefusal, oneLimitedURL, lookedUp},
 	"scheduled": {jobWithBacklog, jobUnderTraffic, jobWithStuckBacklog, jobWithFailedCount, jobWithoutCount},
 }
 

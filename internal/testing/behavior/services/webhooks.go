@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -91,4 +92,22 @@ func oneLimitedURL(ctx context.Context, box *outbox.Outbox) {
 	notify(ctx, box, 2, 10)
 	report("requests to a limited URL", limited.Load())
 	report("requests to its host's other URLs", others.Load())
+}
+
+// lookedUp posts with NewLookup and default settings.
+func lookedUp(ctx context.Context, box *outbox.Outbox) {
+	lookup := func(_ context.Context, topic string) (webhook.Endpoint, error) {
+		return webhook.Endpoint{URL: "https://hooks.example/" + topic}, nil
+	}
+	_, err := webhook.NewLookup(lookup, webhook.Config{PlainHeaders: []string{"tenant"}})
+	report("a lookup accepts plain headers", err == nil)
+
+	h := host(func(_ http.ResponseWriter, r *http.Request) {
+		m := must(webhook.Decode(r.Header, must(io.ReadAll(r.Body))))
+		report("a lookup's endpoint gets the type", m.Type)
+		report("a lookup's endpoint gets the key", m.HasKey())
+	})
+	notify(ctx, box, 1, 1)
+	hooks := must(webhook.NewLookup(lookup, webhook.Config{Transport: h}))
+	check(must(relay.New(box, hooks, relay.Config{UntilEmpty: true})).Run(ctx))
 }
