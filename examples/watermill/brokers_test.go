@@ -126,7 +126,7 @@ func onRedis(t *testing.T, marshaller redisstream.Marshaller) broker {
 	}
 	client := goredis.NewClient(options())
 	server := proctest.Process{
-		Args:  []string{need.Program(t, "redis-server"), "--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--dir", t.TempDir()},
+		Args:  []string{need.Program(t, "redis-server"), "--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--dir", t.TempDir(), "--appendonly", "yes"},
 		Ready: func(ctx context.Context) error { return client.Ping(ctx).Err() },
 	}
 	server.Launch(t)

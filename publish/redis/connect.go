@@ -27,10 +27,18 @@ func New(client *redis.Client, cfg Config) (*Publisher, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Publisher{cfg: cfg, client: client, closed: make(chan struct{})}
+	return newPublisher(client, cfg), nil
+}
+
+// newPublisher returns a publisher for a client of one server or of a cluster.
+func newPublisher(client redis.UniversalClient, cfg Config) *Publisher {
+	p := &Publisher{cfg: cfg, closed: make(chan struct{})}
+	p.client, _ = client.(*redis.Client)
+	p.cluster, _ = client.(*redis.ClusterClient)
+	p.trimmer = newTrimmer(cfg, client, p.closed)
 	p.missing.Grace = cfg.MissingGrace
 	p.idmp.Store(!cfg.NoDeduplicate && cfg.Replicas == 0)
-	return p, nil
+	return p
 }
 
 // Connect returns a publisher with its own connections to one server. It does not wait for the
@@ -43,11 +51,11 @@ func Connect(options *redis.Options, cfg Config) (*Publisher, error) {
 	if err := checkServer(options); err != nil {
 		return nil, fmt.Errorf("redis publisher: %w", err)
 	}
-	p, err := New(nil, cfg)
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
-	p.client = redis.NewClient(tuned(*options, p.cfg.ReplicaTimeout))
+	p := newPublisher(redis.NewClient(tuned(*options, cfg.ReplicaTimeout)), cfg)
 	p.own = p.client
 	return p, nil
 }
@@ -58,11 +66,11 @@ func ConnectCluster(options *redis.ClusterOptions, cfg Config) (*Publisher, erro
 	if err := checkCluster(options); err != nil {
 		return nil, fmt.Errorf("redis publisher: %w", err)
 	}
-	p, err := New(nil, cfg)
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
-	p.cluster = clusterClient(*options, p.cfg.ReplicaTimeout)
+	p := newPublisher(clusterClient(*options, cfg.ReplicaTimeout), cfg)
 	p.own, p.where = p.cluster, clusterName(options)
 	return p, nil
 }
@@ -72,11 +80,11 @@ func ConnectSentinel(options *redis.FailoverOptions, cfg Config) (*Publisher, er
 	if err := checkSentinel(options); err != nil {
 		return nil, fmt.Errorf("redis publisher: %w", err)
 	}
-	p, err := New(nil, cfg)
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
-	p.client = sentinelClient(*options, p.cfg.ReplicaTimeout)
+	p := newPublisher(sentinelClient(*options, cfg.ReplicaTimeout), cfg)
 	p.own, p.where = p.client, sentinelName(options)
 	return p, nil
 }

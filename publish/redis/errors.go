@@ -47,7 +47,7 @@ func (p *Publisher) explain(ctx context.Context, e *entry, topic string) error {
 	case "LOADING", "MISCONF", "READONLY", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "NOREPLICAS", "BUSY", "UNBLOCKED", "NOAUTH", "WRONGPASS", "DENIED":
 		return relay.Unavailable(failed)
 	case "OOM":
-		return relay.Backpressure(fmt.Errorf("%w: trim the streams, or raise maxmemory", failed))
+		return relay.Backpressure(fmt.Errorf("%w: set maxlen and run the streams' consumers, or raise maxmemory", failed))
 	case "NOPERM":
 		return relay.Backpressure(fmt.Errorf("%w: grant it with ACL SETUSER", failed))
 	case "MOVED", "ASK":

@@ -54,7 +54,7 @@ func (p *Publisher) encode(m *relay.Message) (*entry, error) {
 	return &entry{
 		stream:   stream,
 		producer: cmp.Or(m.Source, p.cfg.Source) + "#" + strconv.Itoa(int(crc32.ChecksumIEEE(m.ID[:])%producers)),
-		id:       m.ID.String() + "/" + strconv.Itoa(m.Replay),
+		id:       event.BrokerID(p.cfg.Source, stream, m),
 		values:   values,
 	}, nil
 }
@@ -67,9 +67,6 @@ func (p *Publisher) xadd(e *entry, idmp bool) []any {
 	}
 	if idmp {
 		args = append(args, "idmp", e.producer, e.id)
-	}
-	if p.cfg.MaxLen > 0 {
-		args = append(args, "maxlen", "~", p.cfg.MaxLen)
 	}
 	return append(append(args, "*"), e.values...)
 }

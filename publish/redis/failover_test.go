@@ -3,6 +3,7 @@ package redis_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"regexp"
 	"strconv"
@@ -76,9 +77,18 @@ func TestCluster(t *testing.T) {
 	deliver(t, p, message(onLow))
 	deliver(t, p, message(onHigh))
 	high.must(t, "config", "set", "appendonly", "no")
-	if found, err := p.Probe(t.Context()); err != nil || len(found.Warnings) != 1 {
-		t.Errorf("Probe = %+v, %v, want one warning, about the second master", found, err)
-	}
+	expectWait(t, p, onHigh, "node "+high.address()+": appendonly is off")
+	publishMany(t, p, onLow, 1)
+	high.must(t, "config", "set", "appendonly", "yes")
+	deliver(t, p, message(onHigh))
+
+	const long = "{a}long"
+	high.must(t, "xgroup", "create", long, "billing", 0, "mkstream")
+	publishMany(t, join(redis.Config{MaxLen: 10, Logger: slog.New(slog.DiscardHandler)}), long, 500)
+	high.expectLength(t, long, 500, 500)
+	high.must(t, "xgroup", "setid", long, "billing", "$")
+	await.True(t, "the stream to shrink", func() bool { return high.length(t, long) <= 10+slack })
+
 	if err := suite.Publish(t, connect(t, low, redis.Config{}), message(onHigh))[0]; !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "cluster=true") {
 		t.Errorf("without the cluster client: %v, want a pause and the remedy", err)
 	}
@@ -110,7 +120,7 @@ func TestSentinel(t *testing.T) {
 	level.Long(t, "waits for a failover")
 	t.Parallel()
 	master := newBroker(t)
-	replica := newBroker(t, "--replicaof", fmt.Sprintf("127.0.0.1 %d", master.port))
+	replica := newBroker(t, "--replicaof", fmt.Sprintf("127.0.0.1 %d", master.port), "--appendonly", "no")
 	topic := newTopic()
 	deliver(t, connect(t, master, redis.Config{Replicas: 1}), message(topic))
 	sentinel := newSentinel(t, master)
@@ -131,6 +141,8 @@ func TestSentinel(t *testing.T) {
 	deliver(t, p, message(topic))
 	await.True(t, "a failover", func() bool { return sentinel.do(t.Context(), "sentinel", "failover", "shop") == nil })
 	_ = master.Kill(t.Context())
+	awaitRefusal(t, p, topic)
+	replica.must(t, "config", "set", "appendonly", "yes")
 	m := message(topic)
 	deliver(t, p, m)
 	if got, err := replica.consume(t.Context(), topic); err != nil || got[len(got)-1].ID != m.ID {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
@@ -16,21 +15,28 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// Probe names the server and warns of settings that can lose accepted messages. In a
-// cluster it inspects every master.
+// Probe names the server. It fails if messages must wait for the server's settings or, with
+// Config.Volatile, warns of those. In a cluster it inspects every master.
 func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	var mu sync.Mutex
 	var found relay.Broker
 	inspect := func(ctx context.Context, server *redis.Client) error {
-		info := server.InfoMap(ctx)
+		text, err := server.Info(ctx).Result()
 		// An ACL or a hosted service may hide INFO.
-		if err := info.Err(); err != nil && code(err) != "NOPERM" && !redis.HasErrorPrefix(err, "unknown command") {
+		if err != nil && code(err) != "NOPERM" && !redis.HasErrorPrefix(err, "unknown command") {
+			return err
+		}
+		said := info(text)
+		if err := p.judge(server, said); err != nil {
 			return err
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		found.Summary = product(info) + " at " + cmp.Or(p.where, server.Options().Addr)
-		found.Warnings = append(found.Warnings, p.risks(info)...)
+		found.Summary = product(said) + " at " + cmp.Or(p.where, server.Options().Addr)
+		found.Warnings = append(found.Warnings, said.risks()...)
+		if p.cluster == nil && said.item("cluster_enabled") == "1" {
+			found.Warnings = append(found.Warnings, clusterRemedy)
+		}
 		return nil
 	}
 	var err error
@@ -38,7 +44,7 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 		err = p.cluster.ForEachMaster(ctx, inspect)
 	} else {
 		err = inspect(ctx, p.client)
-		if errors.As(err, new(*net.OpError)) {
+		if errors.As(err, new(*net.OpError)) || errors.Is(err, errVolatile) {
 			err = passthrough.Unreachable(p, err)
 		}
 	}
@@ -50,22 +56,9 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	return found, nil
 }
 
-func product(info *redis.InfoCmd) string {
-	if version := info.Item("Server", "valkey_version"); version != "" {
+func product(said info) string {
+	if version := said.item("valkey_version"); version != "" {
 		return "Valkey " + version
 	}
-	return "Redis " + cmp.Or(info.Item("Server", "redis_version"), "(INFO not allowed)")
-}
-
-func (p *Publisher) risks(info *redis.InfoCmd) (warnings []string) {
-	if info.Item("Persistence", "aof_enabled") == "0" {
-		warnings = append(warnings, "appendonly is off, so a crash loses all messages since the last snapshot: set appendonly yes")
-	}
-	if policy := info.Item("Memory", "maxmemory_policy"); strings.HasPrefix(policy, "allkeys-") && info.Item("Memory", "maxmemory") != "0" {
-		warnings = append(warnings, "maxmemory-policy is "+policy+", so a full server deletes whole streams: set it to noeviction")
-	}
-	if p.cluster == nil && info.Item("Cluster", "cluster_enabled") == "1" {
-		warnings = append(warnings, clusterRemedy)
-	}
-	return warnings
+	return "Redis " + cmp.Or(said.item("redis_version"), "(INFO not allowed)")
 }

@@ -92,25 +92,37 @@ func (p *Publisher) route(ctx context.Context, entries []*entry) {
 // add appends entries on one server. It detects support for IDMP by trying the option, because
 // version numbers differ between Redis-compatible servers.
 func (p *Publisher) add(ctx context.Context, server *redis.Client, entries []*entry) {
+	if err := p.vet(ctx, server); err != nil {
+		for _, e := range entries {
+			e.err = err
+		}
+		return
+	}
 	idmp := p.idmp.Load()
 	p.pipeline(ctx, server, entries, idmp)
 	if !idmp {
 		return
 	}
 	refused := slices.DeleteFunc(slices.Clone(entries), func(e *entry) bool { return code(e.err) != "ERR" })
+	if len(refused) == 0 {
+		return
+	}
 	p.pipeline(ctx, server, refused, false)
 	if slices.ContainsFunc(refused, func(e *entry) bool { return e.err == nil }) {
 		p.idmp.Store(false)
 	}
 }
 
-// pipeline appends entries on one connection, and then sends WAIT on the same connection if Config.Replicas is set.
+// pipeline appends entries on one connection. On the same connection, it then trims their streams, checks the
+// server's settings, and sends WAIT if Config.Replicas is set.
 func (p *Publisher) pipeline(ctx context.Context, server *redis.Client, entries []*entry, idmp bool) {
 	pipe := server.Pipeline()
 	cmds := make([]*redis.Cmd, len(entries))
 	for i, e := range entries {
 		cmds[i] = pipe.Do(ctx, p.xadd(e, idmp)...)
 	}
+	trimmed := p.trimmer.follow(ctx, pipe, entries)
+	verdict := p.askSettings(ctx, server, pipe)
 	var wait *redis.Cmd
 	if p.cfg.Replicas > 0 {
 		wait = pipe.Do(ctx, "wait", p.cfg.Replicas, p.cfg.ReplicaTimeout.Milliseconds())
@@ -124,11 +136,19 @@ func (p *Publisher) pipeline(ctx context.Context, server *redis.Client, entries 
 			replicas = fmt.Errorf("%d of %d replicas have acknowledged it in time", n, p.cfg.Replicas)
 		}
 	}
+	volatile := verdict(failed)
 	for i, e := range entries {
-		id, err := cmds[i].Result()
-		if id == nil && err == nil { // there was no connection
-			err = fmt.Errorf("%w: %w", errNoAnswer, failed)
-		}
-		e.err = cmp.Or(err, replicas)
+		_, err := result(cmds[i], failed)
+		e.err = cmp.Or(err, volatile, replicas)
 	}
+	trimmed()
+}
+
+// result returns the answer to a command of a pipeline, given that pipeline's error.
+func result(cmd *redis.Cmd, failed error) (any, error) {
+	answer, err := cmd.Result()
+	if answer == nil && err == nil { // there was no connection
+		err = fmt.Errorf("%w: %w", errNoAnswer, failed)
+	}
+	return answer, err
 }

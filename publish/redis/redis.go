@@ -6,10 +6,8 @@
 //
 // Redis guarantees less than a dedicated broker:
 //
-//   - An accepted message may not be on disk. Without appendonly yes, a crash loses everything
-//     since the last snapshot. With the default appendfsync everysec, a machine crash loses the
-//     last second or two. Only appendfsync always syncs before answering. [Publisher.Probe]
-//     warns if appendonly is off.
+//   - An accepted message may not be on disk. With the default appendfsync everysec, a machine
+//     crash loses the last second or two. Only appendfsync always syncs before answering.
 //   - Replication is asynchronous, so any failover loses accepted messages that the new master
 //     had not received. Config.Replicas only reduces the risk: WAIT confirms receipt in memory,
 //     and Sentinel may promote a different replica.
@@ -17,12 +15,32 @@
 //     twice; the consumer's inbox removes it by id. Later versions drop most duplicates; see
 //     Config.NoDeduplicate. By default a stream remembers about 6,000 messages for 100 seconds,
 //     and XCFGSET raises both limits.
-//   - When maxmemory is reached, a policy other than noeviction deletes whole
-//     streams to make room. Use noeviction: messages then wait in the outbox.
-//   - Config.MaxLen deletes the oldest entries whether or not they were read.
 //
 // If no message may be lost, use another broker, or retain messages in the outbox long enough
 // to replay them.
+//
+// # The server's settings
+//
+// Messages are [relay.Unavailable], and [Publisher.Probe] fails, while INFO shows one of these:
+//
+//   - appendonly is off. A crash would lose everything since the last snapshot.
+//   - maxmemory is set, and its policy begins with allkeys. A full server would delete whole streams.
+//
+// Config.Volatile accepts such a server. So does the publisher if the server refuses INFO, or leaves out those
+// fields. Each call checks the server that took its entries, so the calls that meet a change may be stored twice.
+//
+// # Trimming
+//
+// With Config.MaxLen, a stream keeps at least that many entries. It also keeps all from the oldest one that any of its groups
+// has not read, or has read and not acknowledged. If a group holds back 100 entries or more, the publisher logs that
+// group's name every ten minutes. It trims the rest within seconds after the group has caught up or, if it
+// was restarted in between, with the stream's next message.
+//
+// These readers can count only on Config.MaxLen: one without a group, one whose group does not exist yet, one
+// that acknowledges before it stores, and one that goes back, as after a restore.
+//
+// The publisher's user needs +xadd, +info to check the settings, and +wait for Config.Replicas. Trimming needs
+// +eval +xlen +xinfo|groups +xpending +xrevrange +xtrim. Without those, the stream grows and the publisher logs a warning.
 //
 // # What a consumer gets
 //
@@ -65,7 +83,7 @@
 // If XGROUP SETID or a failover of Redis moves the group back, the source follows it. If the group is deleted, the source
 // creates it again at the position.
 //
-// The source deletes no entries. Trim the streams yourself, and keep what a restore of the database
+// The source deletes no entries. Set the publisher's Config.MaxLen to what a restore of the database
 // would need: the source skips an entry that is gone, and reports the loss.
 //
 // The field "data" is the body, and the other fields are headers. If a plain entry has no such field,
@@ -110,7 +128,9 @@ package redis
 //
 //	connect.go                      single servers, clusters and Sentinel
 //	publish.go, event.go            sending, and what an entry holds
-//	errors.go, probe.go             what a refusal means, and checks of the server
+//	errors.go                       what a refusal means
+//	durable.go, probe.go            checks of the server
+//	trim.go                         keeping streams short
 //	source.go, reader.go, group.go  receiving: one reader for each stream, and its commands
 //	record.go, store.go             parsing entries, and storing them in order
 //	mark.go, id.go                  a position, and an entry's id
@@ -124,6 +144,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -144,8 +165,11 @@ type Config struct {
 	// NoCreate stops Redis from creating streams. A message fails permanently if its stream is still
 	// missing after MissingGrace. Default: Redis creates the stream.
 	NoCreate bool
-	// MaxLen trims each stream to about this many entries, even unread ones. Default: no limit.
+	// MaxLen trims each stream to about this many entries, but spares those that a group has not acknowledged. Default: no limit.
 	MaxLen int64
+	// Volatile accepts a server that can lose its streams, because it has no append-only file or evicts
+	// any key. Default: messages wait until its settings change.
+	Volatile bool
 	// Replicas is how many replicas must have acknowledged a message before it is
 	// accepted. With fewer, the outcome is unknown and the server counts
 	// as unavailable. Default: none.
@@ -162,6 +186,8 @@ type Config struct {
 	// Replicas also turns it off: when Redis 8.6 drops a duplicate, WAIT does not wait until the original is
 	// replicated. Default: IDMP is used if the server accepts it.
 	NoDeduplicate bool
+	// Logger gets a warning if a stream cannot be trimmed to MaxLen. Default: [slog.Default].
+	Logger *slog.Logger
 }
 
 func (c Config) withDefaults() (_ Config, err error) {
@@ -172,6 +198,7 @@ func (c Config) withDefaults() (_ Config, err error) {
 	if c.Stream == nil {
 		c.Stream = func(topic string) string { return topic }
 	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 	c.ReplicaTimeout = cmp.Or(c.ReplicaTimeout, time.Second)
 	switch {
 	case c.MaxLen < 0:
@@ -187,15 +214,17 @@ func (c Config) withDefaults() (_ Config, err error) {
 // Publisher publishes to Redis streams. It is safe for concurrent use. It leaves ordering to
 // the relay.
 type Publisher struct {
-	cfg     Config
-	client  *redis.Client // nil with a cluster
-	cluster *redis.ClusterClient
-	own     io.Closer      // nil if the client is the caller's
-	where   string         // the servers, for Probe
-	missing missing.Topics // by stream
-	idmp    atomic.Bool    // whether XADD carries IDMP
-	closed  chan struct{}
-	once    sync.Once
+	cfg       Config
+	client    *redis.Client // nil with a cluster
+	cluster   *redis.ClusterClient
+	own       io.Closer      // nil if the client is the caller's
+	where     string         // the servers, for Probe
+	missing   missing.Topics // by stream
+	idmp      atomic.Bool    // whether XADD carries IDMP
+	standings sync.Map       // each server's standing, by address
+	trimmer   *trimmer
+	closed    chan struct{}
+	once      sync.Once
 }
 
 // Close closes the publisher, and its connections unless it came from [New]. Calls in progress

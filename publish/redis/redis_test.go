@@ -94,11 +94,16 @@ func deliver(t *testing.T, p relay.Publisher, m relay.Message) {
 
 func connect(t *testing.T, b *broker, c redis.Config) relay.Publisher {
 	t.Helper()
-	p, err := b.open(c)
+	return connectAs(t, b, "", c)
+}
+
+func connectAs(t *testing.T, b *broker, user string, c redis.Config) relay.Publisher {
+	t.Helper()
+	p, err := redis.Connect(&goredis.Options{Addr: b.address(), Username: user, Password: password, Dialer: dialUntimed}, c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = p.(*redis.Publisher).Close() })
+	t.Cleanup(func() { _ = p.Close() })
 	return p
 }
 
@@ -146,13 +151,7 @@ func TestStreamAndMaxLen(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 5 {
-		ms := make([]relay.Message, 1000)
-		for i := range ms {
-			ms[i] = message("orders")
-		}
-		if err := errors.Join(suite.Publish(t, p, ms...)...); err != nil {
-			t.Fatal(err)
-		}
+		publishMany(t, p, "orders", 1000)
 	}
 	n, err := c.XLen(t.Context(), "shop:orders").Result()
 	if err != nil || n < 1000 || n > 1500 {
@@ -200,10 +199,7 @@ func TestDeduplicate(t *testing.T) {
 	t.Parallel()
 	b := launch(t, recent(t), "stream-idmp-duration 3600") // by default, Redis forgets an id after 100 seconds
 	topic := newTopic()
-	ms := make([]relay.Message, 1000) // more ids than Redis remembers per IDMP producer
-	for i := range ms {
-		ms[i] = message(topic)
-	}
+	ms := messages(topic, 1000) // more ids than Redis remembers per IDMP producer
 	check := func(what string, c redis.Config, want int) {
 		t.Helper()
 		err := errors.Join(suite.Publish(t, connect(t, b, c), ms...)...)
@@ -233,6 +229,20 @@ func TestDeduplicate(t *testing.T) {
 	check("turned off", redis.Config{NoDeduplicate: true}, 3001)
 }
 
+func TestOnlyARepeatIsDropped(t *testing.T) {
+	t.Parallel()
+	b := launch(t, recent(t), "stream-idmp-duration 3600")
+	p := connect(t, b, redis.Config{Stream: func(string) string { return "all" }})
+	ms := slices.Repeat([]relay.Message{message("orders")}, 5)
+	ms[1].Prefix, ms[2].Prefix, ms[3].Topic, ms[4].Source = "acme.", "globex.", "refunds", "/other"
+	for range 2 {
+		if err := errors.Join(suite.Publish(t, p, ms...)...); err != nil {
+			t.Fatal(err)
+		}
+		b.expectLength(t, "all", len(ms), len(ms))
+	}
+}
+
 // WAIT covers only what its own connection wrote, and a dropped duplicate writes nothing.
 // Redis 8.6.1 shows this; 8.8 does not.
 func TestRetryWaitsForReplicas(t *testing.T) {
@@ -260,8 +270,11 @@ func TestProbe(t *testing.T) {
 		t.Errorf("Probe of a safe server = %+v, %v, want its address and no warnings", found, err)
 	}
 	b.must(t, "config", "set", "appendonly", "no", "maxmemory", "1gb", "maxmemory-policy", "allkeys-lru")
-	if found, err := p.Probe(t.Context()); err != nil || len(found.Warnings) != 2 {
-		t.Errorf("Probe of a server configured as a cache = %+v, %v, want two warnings", found, err)
+	if _, err := p.Probe(t.Context()); err == nil || !strings.Contains(err.Error(), "appendonly yes") || !strings.Contains(err.Error(), "noeviction") {
+		t.Errorf("Probe of a server configured as a cache = %v, want both causes", err)
+	}
+	if found, err := connect(t, b, redis.Config{Volatile: true}).(relay.Prober).Probe(t.Context()); err != nil || len(found.Warnings) != 2 {
+		t.Errorf("Probe of that server with Volatile = %+v, %v, want two warnings", found, err)
 	}
 	b.must(t, "acl", "setuser", "default", "-info")
 	if found, err := p.Probe(t.Context()); err != nil || !strings.Contains(found.Summary, "INFO not allowed") {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/need"
 	"github.com/outbox-suite/outbox/internal/testing/proctest"
 	"github.com/outbox-suite/outbox/publish/publishtest"
@@ -41,6 +42,12 @@ func recent(tb testing.TB) string {
 	return named(tb, "redis-8", "OUTBOX_TEST_REDIS_8", "8.6 or later")
 }
 
+// oldest returns the oldest redis-server that the package supports.
+func oldest(tb testing.TB) string {
+	tb.Helper()
+	return named(tb, "redis-6", "OUTBOX_TEST_REDIS_6", "6.2")
+}
+
 // named returns the redis-server that an environment variable names.
 func named(tb testing.TB, name, variable, version string) string {
 	tb.Helper()
@@ -49,6 +56,20 @@ func named(tb testing.TB, name, variable, version string) string {
 		need.Missing(tb, name, variable+" names no redis-server "+version)
 	}
 	return binary
+}
+
+// onAll runs a test with each version of redis-server. The oldest is [level.Long].
+func onAll(t *testing.T, test func(t *testing.T, binary string)) {
+	t.Parallel()
+	for name, binary := range map[string]func(testing.TB) string{"oldest": oldest, "installed": installed, "recent": recent} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if name == "oldest" {
+				level.Long(t, "starts a third version of Redis")
+			}
+			test(t, binary(t))
+		})
+	}
 }
 
 // newBroker starts the machine's redis-server.

@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/backuptest"
 	"github.com/outbox-suite/outbox/internal/testing/jobtest"
@@ -47,7 +50,7 @@ func TestSourceOnRedis8(t *testing.T) {
 func TestScheduledJobOnRedis6(t *testing.T) {
 	level.Long(t, "waits for an idle minute")
 	t.Parallel()
-	jobtest.RunLongUncounted(t, sourceTarget(launch(t, named(t, "redis-6", "OUTBOX_TEST_REDIS_6", "6.2"), "")))
+	jobtest.RunLongUncounted(t, sourceTarget(launch(t, oldest(t), "")))
 }
 
 func sourceTarget(b *broker) sourcetest.Target {
@@ -361,4 +364,41 @@ func TestSourceWithSentinel(t *testing.T) {
 	_ = master.Kill(t.Context())
 	replica.add(t, orders, 101, 200, 0)
 	s.Await(200)
+}
+
+// The inbox of a consumer remembers a day, but that must not limit a stream that is new to it.
+func TestAddedStreamIsReadFromItsStart(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t)
+	o, err := backuptest.Outbox(t.Context(), t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer o.DB().Close()
+	if _, err := o.Migrate(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	receiveAll := func(want int64, streams ...string) {
+		r, err := receive.New(o, receive.Config{Name: "billing", Plain: true, Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		stopped := make(chan error, 1)
+		source := b.source(t, "", streams...)
+		go func() { stopped <- r.Run(ctx, source) }()
+		await.True(t, "the consumer to catch up", func() bool { return !r.State().CaughtUp.IsZero() })
+		cancel()
+		runErr := <-stopped
+		stats, statsErr := o.Stats(t.Context())
+		losses, err := statusreport.ReadLosses(t.Context(), o, stats)
+		if err := errors.Join(runErr, statsErr, err); err != nil || stats.Ready != want || len(losses) > 0 {
+			t.Fatalf("from %v: got %d messages and the losses %v (%v), want %d and none", streams, stats.Ready, losses, err, want)
+		}
+	}
+	b.must(t, "xadd", "payments", time.Now().AddDate(0, 0, -7).UnixMilli(), "data", "1")
+	b.must(t, "xadd", orders, "*", "data", "2")
+	receiveAll(1, orders)
+	b.must(t, "xadd", "payments", "*", "data", "3")
+	receiveAll(3, orders, "payments")
 }

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"os/exec"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/harness/child"
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/need"
@@ -23,7 +25,7 @@ func redisServer(t *testing.T, config string, args ...string) string {
 	t.Helper()
 	binary := need.Program(t, "redis-server")
 	port := strconv.Itoa(freeport.For(t))
-	cmd := exec.CommandContext(t.Context(), binary, cmdtest.File(t, config), "--bind", "127.0.0.1", "--port", port, "--dir", t.TempDir(), "--requirepass", "hunter2", "--save", "")
+	cmd := exec.CommandContext(t.Context(), binary, cmdtest.File(t, config), "--bind", "127.0.0.1", "--port", port, "--dir", t.TempDir(), "--requirepass", "hunter2", "--save", "", "--appendonly", "yes")
 	cmd.Args = append(cmd.Args, args...)
 	server, err := child.Start("Redis", cmd)
 	if err != nil {
@@ -61,6 +63,34 @@ func TestRelayToRedis(t *testing.T) {
 	r = s.RunUntilSaid("WRONGPASS", "relay", "--publish", "redis://:sesame@"+addr+"?replicas=1&replica_timeout=100ms")
 	if !strings.Contains(r.Err, "WRONGPASS") || strings.Contains(r.Err, "sesame") {
 		t.Errorf("want WRONGPASS but no password in the log, got %v", r)
+	}
+}
+
+func TestRelayWaitsForAppendOnly(t *testing.T) {
+	t.Parallel()
+	url := "redis://:hunter2@" + redisServer(t, "", "--appendonly", "no")
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a")
+	if r := s.RunUntilSaid("volatile=true", "relay", "--publish", url); !strings.Contains(r.Err, "CONFIG SET appendonly yes") {
+		t.Errorf("want both remedies in the log, got %v", r)
+	}
+	if waiting := s.Status("ready") + s.Status("retry"); waiting != 1 {
+		t.Errorf("%d messages wait, want 1", waiting)
+	}
+	s.OK("", "relay", "--publish", url+"?volatile=true", "--until-empty")
+}
+
+func TestRelayNamesAGroupThatHoldsBack(t *testing.T) {
+	t.Parallel()
+	addr := redisServer(t, "")
+	c := goredis.NewClient(&goredis.Options{Addr: addr, Password: "hunter2"})
+	defer c.Close()
+	await.NoError(t, "a group", func(ctx context.Context) error { return c.XGroupCreateMkStream(ctx, "orders", "billing", "0").Err() })
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 30, "a", "b", "c", "d", "e")
+	r := s.Run(nil, "relay", "--publish", "redis://:hunter2@"+addr+"?maxlen=10", "--until-empty")
+	if n, err := c.XLen(t.Context(), "orders").Result(); n != 150 || !strings.Contains(r.Err, "billing") {
+		t.Errorf("got %d entries (%v), want 150, and the group in the log: %v", n, err, r)
 	}
 }
 

@@ -133,7 +133,7 @@ func startRabbitMQ(t *testing.T) string { return rabbittest.New(t, nil).URL() + 
 func startRedis(t *testing.T) string {
 	port := freeport.For(t)
 	server := proctest.Process{
-		Args:  []string{need.Program(t, "redis-server"), "--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--dir", t.TempDir(), "--save", ""},
+		Args:  []string{need.Program(t, "redis-server"), "--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--dir", t.TempDir(), "--save", "", "--appendonly", "yes"},
 		Ready: func(context.Context) error { return nil }, // the relay waits for it
 	}
 	server.Launch(t)

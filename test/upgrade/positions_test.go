@@ -115,7 +115,7 @@ func startRedis(t *testing.T) broker {
 	client := redis.NewClient(&redis.Options{Addr: freeport.Address(port)})
 	t.Cleanup(func() { _ = client.Close() })
 	server := &proctest.Process{
-		Args:  []string{need.Program(t, "redis-server"), "--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--dir", t.TempDir(), "--save", ""},
+		Args:  []string{need.Program(t, "redis-server"), "--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--dir", t.TempDir(), "--save", "", "--appendonly", "yes"},
 		Ready: func(ctx context.Context) error { return client.Ping(ctx).Err() },
 	}
 	server.Launch(t)

@@ -158,7 +158,7 @@ func expectNote(t *testing.T, box *outbox.Outbox, broker *goredis.Client, want s
 func developmentBroker(t *testing.T) *goredis.Client {
 	t.Helper()
 	port := strconv.Itoa(freeport.For(t))
-	cmd := exec.CommandContext(t.Context(), need.Program(t, "redis-server"), "--bind", "127.0.0.1", "--port", port, "--dir", t.TempDir(), "--save", "")
+	cmd := exec.CommandContext(t.Context(), need.Program(t, "redis-server"), "--bind", "127.0.0.1", "--port", port, "--dir", t.TempDir(), "--save", "", "--appendonly", "yes")
 	server, err := child.Start("Redis", cmd)
 	succeed(t, err)
 	t.Cleanup(server.Kill)

@@ -26,7 +26,7 @@ accepted when the server has answered`},
 
 var redisNames = optionNames{
 	connection: "ca cert cluster key password_file sentinel sentinel_password_file sentinel_user",
-	publisher:  "create deduplicate maxlen missing_grace plain_headers prefix replica_timeout replicas stream",
+	publisher:  "create deduplicate maxlen missing_grace plain_headers prefix replica_timeout replicas stream volatile",
 	source:     "group streams",
 }
 
@@ -37,6 +37,7 @@ func openRedis(b *brokerURL, source string) (relay.Publisher, error) {
 		Source: source, PlainHeaders: b.list("plain_headers"), Stream: b.destination("stream"), Replicas: b.number("replicas"),
 		MissingGrace: b.duration("missing_grace"), ReplicaTimeout: b.duration("replica_timeout"),
 		NoCreate: !b.boolean("create", true), NoDeduplicate: !b.boolean("deduplicate", true), MaxLen: int64(b.number("maxlen")),
+		Volatile: b.boolean("volatile", false), Logger: b.log,
 	}
 	options := redisServers(b, path)
 	switch {
