@@ -1,6 +1,8 @@
 package main
 
 import (
+	"crypto/ed25519"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"net/http"
@@ -85,6 +87,45 @@ func TestMinimalWebhook(t *testing.T) {
 	body := string(<-bodies)
 	if !strings.Contains(body, `"source":"/shop"`) || strings.Contains(body, `"sequence"`) {
 		t.Errorf("the endpoint got %s, want the source and no sequence", body)
+	}
+}
+
+// With its id, a receiver accepts only v2a.
+func TestWebhookEndpointID(t *testing.T) {
+	t.Parallel()
+	key, encode := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), base64.StdEncoding.EncodeToString
+	producer, s := cmdtest.Migrated(t), cmdtest.Migrated(t)
+	producer.Env["OUTBOX_WEBHOOK_SECRETS"] = "whsk_" + encode(key.Seed())
+	s.Env["OUTBOX_WEBHOOK_SECRETS"] = "whpk_" + encode(key[ed25519.SeedSize:])
+	const dot = "option endpoint_id has a dot"
+	producer.Fails(cli.ExitUsage, "", []string{"relay", "--publish", "http://127.0.0.1:1#allow=127.0.0.1&endpoint_id=a.b"}, dot)
+	s.Fails(cli.ExitUsage, "", []string{"receive", "--from", "http://127.0.0.1:0#endpoint_id=a.b"}, dot)
+
+	p := s.Go("receive", "--from", "http://127.0.0.1:0#endpoint_id=billing")
+	p.Logs("receiver started")
+	url := "http://" + logged(p, "listen") + "#allow=127.0.0.1"
+	producer.EnqueueKeys("orders", 3, "a", "b")
+	const refused = "401 Unauthorized"
+	if r := producer.RunUntilSaid(refused, "relay", "--publish", url); !strings.Contains(r.Err, refused) {
+		t.Fatalf("without the id, the relay ended with %v, want %q", r, refused)
+	}
+	producer.OK("", "relay", "--publish", url+"&endpoint_id=billing", "--until-empty")
+	p.Stop()
+	inOrder(t, s.Deliver(), 3, "a", "b")
+}
+
+func TestTTLEndsThrottledWebhooks(t *testing.T) {
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "86400")
+		w.WriteHeader(http.StatusTooManyRequests)
+	}))
+	defer endpoint.Close()
+	s := cmdtest.Migrated(t)
+	s.OK("", "expire", "--destination", endpoint.Listener.Addr().String(), "--after", "2s")
+	s.OK(strings.Repeat(`{"topic":"orders","key":"a","type":"order.placed"}`+"\n", 2), "enqueue")
+	r := s.Run(nil, "relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--max-attempts", "1", "--until-empty", "--timeout", "1m")
+	if r.Code != cli.ExitOK || s.Status("dead")+s.Status("retry")+s.Status("ready") != 0 {
+		t.Errorf("the relay ended with %v, want success and no message left", r)
 	}
 }
 

@@ -27,8 +27,8 @@ const (
 	events = "application/cloudevents"
 )
 
-// encode returns the request header and body for m. An error means that m can never be sent.
-func (p *Publisher) encode(m *relay.Message, authorization string, keys []key) (http.Header, []byte, error) {
+// encode returns the request header and body for m, without signatures. An error means that m can never be sent.
+func (p *Publisher) encode(m *relay.Message, authorization string) (http.Header, []byte, error) {
 	if p.minimal {
 		m = minimalMessage(m)
 	}
@@ -64,12 +64,8 @@ func (p *Publisher) encode(m *relay.Message, authorization string, keys []key) (
 		body = p.structured(m)
 		h.Set("Content-Type", cloudevents.ContentType)
 	}
-	id, now := event.DuplicateID(m), strconv.FormatInt(time.Now().Unix(), 10)
-	h.Set(idHeader, id)
-	h.Set(timestampHeader, now)
-	if len(keys) > 0 {
-		h.Set(signatureHeader, signatures(keys, id, now, body))
-	}
+	h.Set(idHeader, event.DuplicateID(m))
+	h.Set(timestampHeader, strconv.FormatInt(time.Now().Unix(), 10))
 	return h, body, nil
 }
 

@@ -25,26 +25,36 @@ type key struct {
 	public  ed25519.PublicKey
 }
 
-// sign returns a signature with its version.
-func (k key) sign(content []byte) string {
-	if k.private != nil {
-		return "v1a," + base64.StdEncoding.EncodeToString(ed25519.Sign(k.private, content))
+// sign returns the key's signatures, each with its version.
+func (k key) sign(c content) []string {
+	encode := base64.StdEncoding.EncodeToString
+	if k.shared != nil {
+		h := hmac.New(sha256.New, k.shared)
+		h.Write(c.text)
+		return []string{"v1," + encode(h.Sum(nil))}
 	}
-	h := hmac.New(sha256.New, k.shared)
-	h.Write(content)
-	return "v1," + base64.StdEncoding.EncodeToString(h.Sum(nil))
+	all := []string{"v1a," + encode(ed25519.Sign(k.private, c.text))}
+	if c.endpointID != "" {
+		all = append(all, "v2a,"+encode(ed25519.Sign(k.private, c.digest())))
+	}
+	return all
 }
 
-// verify reports whether the key made one of the signatures.
-func (k key) verify(content []byte, signatures []string) bool {
+// verify reports whether the key made one of the signatures. An endpoint with an id refuses v1a, which
+// would also pass for a request that the same key has signed for another endpoint.
+func (k key) verify(c content, signatures []string) bool {
 	if k.shared != nil {
-		want := []byte(k.sign(content))
+		want := []byte(k.sign(c)[0])
 		return slices.ContainsFunc(signatures, func(s string) bool { return hmac.Equal([]byte(s), want) })
 	}
-	return slices.ContainsFunc(signatures[:min(len(signatures), maxSignatures)], func(s string) bool {
-		encoded, ok := strings.CutPrefix(s, "v1a,")
-		signature, err := base64.StdEncoding.DecodeString(encoded)
-		return ok && err == nil && ed25519.Verify(k.public, content, signature)
+	version, signed := "v1a,", c.text
+	if c.endpointID != "" {
+		version, signed = "v2a,", c.digest()
+	}
+	candidates := slices.DeleteFunc(slices.Clone(signatures), func(s string) bool { return !strings.HasPrefix(s, version) })
+	return slices.ContainsFunc(candidates[:min(len(candidates), maxSignatures)], func(s string) bool {
+		signature, err := base64.StdEncoding.DecodeString(s[len(version):])
+		return err == nil && ed25519.Verify(k.public, signed, signature)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"time"
 
@@ -20,6 +21,11 @@ type Endpoint struct {
 	URL string
 	// Secrets sign the requests. Default: those of [Config].
 	Secrets []string
+	// ID is the endpoint's id; see Config.EndpointID, which is the default.
+	ID string
+	// Sign adds a signature of your own format to a request's header, just before the request is sent. It must
+	// not change the body. An error is [relay.Backpressure], and must hold no secret. Default: none.
+	Sign func(header http.Header, body []byte) error
 }
 
 // NewLookup returns a publisher that posts each message to the endpoint that lookup returns for its topic. It calls
@@ -28,7 +34,7 @@ type Endpoint struct {
 // The endpoints count as your customers', and get the minimal event; see Config.Minimal. That has no key, so a [Source]
 // cannot keep the order. If they are your own services, set Config.Full.
 //
-// If lookup returns [ErrGone], the message is dead at once. Any other error, or an invalid secret, is [relay.Backpressure]:
+// If lookup returns [ErrGone], the message is dead at once. Any other error, or an invalid secret or id, is [relay.Backpressure]:
 // the topic waits, and loses no attempts. Errors are logged and stored, so they must hold no URL or secret.
 //
 // A topic may move to another host, but lookup must not alternate between hosts. The relay looks nothing up while a topic
@@ -54,8 +60,8 @@ func NewLookup(lookup func(ctx context.Context, topic string) (Endpoint, error),
 
 // target is an [Endpoint] that is ready for use.
 type target struct {
-	url  *url.URL
-	keys []key // empty if the publisher's apply
+	url    *url.URL
+	signer // the publisher's keys and id replace empty ones
 }
 
 // find returns the target of one attempt. Its errors are classified for the relay.
@@ -99,10 +105,10 @@ func (d *directory) find(ctx context.Context, topic string) (target, error) {
 		return target{}, relay.Permanent(err)
 	}
 	keys, err := signingKeys(e.Secrets)
-	if err != nil {
+	if err := errors.Join(err, checkEndpointID("Endpoint.ID", e.ID)); err != nil {
 		return target{}, relay.Backpressure(err)
 	}
-	return target{u, keys}, d.announce(ctx, topic, u)
+	return target{u, signer{keys, e.ID, e.Sign}}, d.announce(ctx, topic, u)
 }
 
 // announce makes u's host the topic's destination. It recalls the message unless the relay has applied that host's controls.

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -88,12 +89,16 @@ func (p *Publisher) post(ctx context.Context, to target, m *relay.Message) error
 	if err != nil {
 		return relay.Unavailable(err)
 	}
-	if len(to.keys) > 0 {
-		keys = to.keys
-	}
-	header, body, err := p.encode(m, authorization, keys)
+	header, body, err := p.encode(m, authorization)
 	if err != nil {
 		return relay.Permanent(err)
+	}
+	if len(to.keys) == 0 {
+		to.keys = keys
+	}
+	to.endpointID = cmp.Or(to.endpointID, p.endpointID)
+	if err := to.sign(header, body); err != nil {
+		return localError{relay.Backpressure(fmt.Errorf("sign the request: %w", err))}
 	}
 	answering, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -1,6 +1,7 @@
 package webhook_test
 
 import (
+	"context"
 	"crypto/ed25519"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/publish/webhook"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // TestVerifyStandardExample uses the test vector of the Standard Webhooks libraries.
@@ -172,5 +174,46 @@ func TestEd25519(t *testing.T) {
 		if _, err := webhook.New("http://host", webhook.Config{Secrets: []string{bad}}); err == nil {
 			t.Errorf("New accepted %s as a signing key, want an error", bad)
 		}
+	}
+}
+
+func TestEndpointIDWithADotIsRefused(t *testing.T) {
+	const id = "acme.example"
+	cfg := webhook.Config{EndpointID: id}
+	errs := map[string]error{}
+	_, errs["New"] = webhook.New("http://host.invalid", cfg)
+	_, errs["NewHosts"] = webhook.NewHosts(func(string) string { return "" }, cfg)
+	_, errs["NewLookup"] = webhook.NewLookup(byName, cfg)
+	_, errs["NewSource"] = webhook.NewSource(webhook.SourceConfig{Secrets: []string{secretNew}, EndpointID: id})
+	errs["a lookup"] = publishOne(t, openLookup(t, func(context.Context, string) (webhook.Endpoint, error) {
+		return webhook.Endpoint{URL: "http://host.invalid", ID: id}, nil
+	}, webhook.Config{Transport: roundTrip(byPath)}))
+	for name, err := range errs {
+		if err == nil || !strings.Contains(err.Error(), "choose an id without one") {
+			t.Errorf("%s: got %v, want a refusal with its remedy", name, err)
+		}
+	}
+	if err := errs["a lookup"]; !relay.IsBackpressure(err) {
+		t.Errorf("a lookup: got %v, want its topic to wait", err)
+	}
+	if _, err := webhook.NewSource(webhook.SourceConfig{Unsigned: true, EndpointID: "acme"}); err == nil {
+		t.Error("NewSource accepted an id that it would not check")
+	}
+}
+
+// A request whose own signature fails is not sent, and costs no attempt.
+func TestOwnSignatureFails(t *testing.T) {
+	s := serve(t, func(http.ResponseWriter, *http.Request) { t.Error("the endpoint got a request") })
+	for name, sign := range map[string]func(http.Header, []byte) error{
+		"error":      func(http.Header, []byte) error { return errLookup },
+		"bad header": func(h http.Header, _ []byte) error { h.Set("X-Signature", token+"\n."); return nil },
+	} {
+		err := publishOne(t, openLookup(t, func(context.Context, string) (webhook.Endpoint, error) {
+			return webhook.Endpoint{URL: s.URL, Sign: sign}, nil
+		}, webhook.Config{Allow: loopback}))
+		if !relay.IsUnavailable(err) {
+			t.Errorf("%s: got %v, want the message to wait", name, err)
+		}
+		secretFree(t, err)
 	}
 }

@@ -22,6 +22,9 @@ import (
 type SourceConfig struct {
 	// Secrets verify each request, as in [Verify]. One must match, so secrets can be rotated.
 	Secrets []string
+	// EndpointID is the id that the sender has given this endpoint. An ed25519 key then accepts only a v2a
+	// signature for that id, so a request for another endpoint fails. Default: none, and it accepts v1a.
+	EndpointID string
 	// Unsigned accepts every request without a check. Something else must then authenticate the sender.
 	Unsigned bool
 	// Binary accepts signed requests in binary mode, although the signature does not cover their
@@ -91,8 +94,11 @@ func NewSource(cfg SourceConfig) (*Source, error) {
 		err = errors.New("there is no secret: put the sender's in SourceConfig.Secrets, or set SourceConfig.Unsigned to accept requests from anyone")
 	case len(keys) > 0 && cfg.Unsigned:
 		err = errors.New("with SourceConfig.Unsigned, the secrets would protect nothing: remove one or the other")
+	case cfg.EndpointID != "" && cfg.Unsigned:
+		err = errors.New("with SourceConfig.Unsigned, nothing would check SourceConfig.EndpointID against a signature: remove one or the other")
 	default:
 		err = cmp.Or(
+			checkEndpointID("SourceConfig.EndpointID", cfg.EndpointID),
 			configerr.NotNegative("SourceConfig.MaxBody", cfg.MaxBody),
 			configerr.NotNegative("SourceConfig.Tolerance", cfg.Tolerance),
 			configerr.NotNegative("SourceConfig.Timeout", cfg.Timeout),
@@ -196,7 +202,7 @@ func (s *Source) read(w http.ResponseWriter, r *http.Request) (d receive.Deliver
 	if s.cfg.Unsigned {
 		return deliveryOf(r.Header, body), 0, nil
 	}
-	if err := verify(r.Header, body, s.cfg.Tolerance, s.keys); err != nil {
+	if err := verify(r.Header, body, s.cfg.Tolerance, s.keys, s.cfg.EndpointID); err != nil {
 		return d, http.StatusUnauthorized, err
 	}
 	if isBinary(r.Header) && !s.cfg.Binary {

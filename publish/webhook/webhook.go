@@ -25,8 +25,9 @@
 // Each request has a webhook-id, which changes only for a replay, and a webhook-timestamp, the
 // time of the attempt. With Config.Secrets, webhook-signature signs both and the body as
 // Standard Webhooks specifies; [Verify] checks it. In binary mode the attributes are outside
-// the body, so they are not signed. Python's standardwebhooks 1.4 works with HMAC signatures,
-// but not with ed25519: it names that scheme v2a instead of v1a.
+// the body, so they are not signed. An HMAC signature has the version v1. An ed25519 key signs
+// with the specification's v1a, and with Config.EndpointID also with v2a, the only one that the Standard Webhooks
+// libraries 1.4 check.
 //
 // # What its answer means
 //
@@ -149,6 +150,10 @@ type Config struct {
 	// secret is whsec_ and the base64 of 24 to 64 bytes. An ed25519 key is whsk_ and the base64
 	// of its 32-byte seed, or of the seed and the public key. Default: no signature.
 	Secrets []string
+	// EndpointID is an id without dots that you choose, and give to the endpoint with the public key. Each ed25519
+	// key then adds a v2a signature, which is valid only for that id. With [NewHosts], all URLs share the id;
+	// [NewLookup] can give each its own. Default: none.
+	EndpointID string
 	// Header is sent with every request, for example an Authorization. Default:
 	// none.
 	Header http.Header
@@ -187,24 +192,25 @@ type Config struct {
 // Publisher posts to one endpoint. It is safe for concurrent use and does not
 // keep order by itself.
 type Publisher struct {
-	mode      Mode
-	minimal   bool
-	source    string
-	header    http.Header
-	keys      []key
-	renew     func(context.Context) (Credentials, error)
-	plain     []string
-	gates     gates
-	urls      urls
-	stalls    stalls
-	class     relay.Class
-	client    *http.Client
-	endpoint  func(topic string) (*url.URL, error)
-	url       *url.URL   // nil if it depends on the topic
-	directory *directory // nil without NewLookup
-	chooser   *chooser   // nil without NewHosts
-	own       *transport // nil with Config.Transport
-	closed    atomic.Bool
+	mode       Mode
+	minimal    bool
+	source     string
+	header     http.Header
+	keys       []key
+	endpointID string
+	renew      func(context.Context) (Credentials, error)
+	plain      []string
+	gates      gates
+	urls       urls
+	stalls     stalls
+	class      relay.Class
+	client     *http.Client
+	endpoint   func(topic string) (*url.URL, error)
+	url        *url.URL   // nil if it depends on the topic
+	directory  *directory // nil without NewLookup
+	chooser    *chooser   // nil without NewHosts
+	own        *transport // nil with Config.Transport
+	closed     atomic.Bool
 }
 
 // Hosts is a [Publisher] to several endpoints. Each host is a destination with its own circuit
@@ -289,7 +295,7 @@ func torn(u *url.URL) bool {
 
 func newPublisher(cfg Config) (*Publisher, error) {
 	source, err := event.Source(cfg.Source)
-	errs := []error{err}
+	errs := []error{err, checkEndpointID("Config.EndpointID", cfg.EndpointID)}
 	if cfg.Mode != Structured && cfg.Mode != Binary {
 		errs = append(errs, fmt.Errorf("Config.Mode must be Structured or Binary, got %d", cfg.Mode))
 	}
@@ -316,7 +322,7 @@ func newPublisher(cfg Config) (*Publisher, error) {
 		return nil, fmt.Errorf("webhook publisher: %w", err)
 	}
 	p := &Publisher{
-		mode: cfg.Mode, minimal: cfg.Minimal, source: source, header: make(http.Header), keys: keys,
+		mode: cfg.Mode, minimal: cfg.Minimal, source: source, header: make(http.Header), keys: keys, endpointID: cfg.EndpointID,
 		renew: cfg.Credentials, plain: slices.Clone(cfg.PlainHeaders),
 		class: relay.Class{CountsTimeouts: cfg.CountTimeouts},
 		gates: gates{least: cmp.Or(cfg.MinConcurrency, defaultConcurrency), hosts: make(map[string]*gate)},

@@ -19,15 +19,16 @@ var webhookKind = kind{
 	system: "webhook", schemes: []string{"http", "https"}, publisher: openWebhook, source: webhookSource,
 	publisherForm: form{"https://host/path", `one CloudEvent per request, http or https; accepted on 2xx;
 options follow a #, as in #mode=binary&allow=10.0.0.0/8;
-minimal=true hides keys, headers and counters from an outside endpoint`},
+minimal=true hides keys, headers and counters from an outside endpoint;
+endpoint_id=ID adds the ed25519 signature v2a`},
 	sourceForm: form{"http://127.0.0.1:8081/path", `listens for webhooks, signed with OUTBOX_WEBHOOK_SECRETS or the
 secrets_file as it is at startup; options follow a #: binary=true
 accepts binary mode, unsigned=true unsigned requests; also max_body (8388608),
-tolerance (5m), topic, and for https:// cert and key`},
+tolerance (5m), topic, endpoint_id, and for https:// cert and key`},
 }
 
 var webhookNames = optionNames{
-	connection: "cert key secrets_file",
+	connection: "cert endpoint_id key secrets_file",
 	publisher:  "allow authorization_file ca count_timeouts gone_pause min_concurrency minimal mode plain_headers",
 	source:     "binary max_body tolerance topic unsigned",
 }
@@ -43,7 +44,7 @@ func openWebhook(b *brokerURL, source string) (relay.Publisher, error) {
 	cfg := webhook.Config{
 		Source: source, Header: make(http.Header), PlainHeaders: b.list("plain_headers"), Allow: b.networks("allow"),
 		TLS: b.tlsUnless("http"), MinConcurrency: b.number("min_concurrency"), GonePause: b.duration("gone_pause"),
-		CountTimeouts: b.boolean("count_timeouts", false), Minimal: b.boolean("minimal", false),
+		CountTimeouts: b.boolean("count_timeouts", false), Minimal: b.boolean("minimal", false), EndpointID: b.options["endpoint_id"],
 	}
 	switch b.options["mode"] {
 	case "", "structured":
@@ -90,7 +91,7 @@ func webhookSource(b *brokerURL, s *Source) (receive.Source, error) {
 	}
 	cfg := webhook.SourceConfig{
 		Unsigned: b.boolean("unsigned", false), Binary: b.boolean("binary", false), Topic: b.options["topic"],
-		MaxBody: int64(b.number("max_body")), Tolerance: b.duration("tolerance"), Logger: s.log,
+		MaxBody: int64(b.number("max_body")), Tolerance: b.duration("tolerance"), EndpointID: b.options["endpoint_id"], Logger: s.log,
 	}
 	if !cfg.Unsigned || b.has("secrets_file") { // the variable may be meant for a publisher
 		cfg.Secrets = strings.Fields(b.secret("secrets_file", "OUTBOX_WEBHOOK_SECRETS").first)
