@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
 	"github.com/outbox-suite/outbox/internal/testing/sinktest"
 	"github.com/outbox-suite/outbox/internal/testing/suite"
@@ -103,7 +104,15 @@ func TestTrimBehindAConsumerIsNoLoss(t *testing.T) {
 		b.must(t, "xgroup", "create", orders, numbered.Consumer, 300)
 		d.gate.Lock()
 		stop := d.run(b.source(t, "", orders))
-		await.True(t, "pending entries", func() bool { return b.must(t, "xpending", orders, numbered.Consumer, "-", "+", 1) != "[]" })
+		atStart := d.backup()
+		d.gate.Unlock()
+		d.awaitNumber(1000)
+		b.awaitAcks(t)
+		stop()
+		d.restore(atStart)
+		b.must(t, "xgroup", "setid", orders, numbered.Consumer, 300)
+		b.take(t, 5)
+
 		p, log := trimming(t, b, 10)
 		b.must(t, "config", "set", "maxmemory", 1) // the call trims, but adds nothing
 		if err := suite.Publish(t, p, message(orders))[0]; !relay.IsBackpressure(err) {
@@ -111,9 +120,7 @@ func TestTrimBehindAConsumerIsNoLoss(t *testing.T) {
 		}
 		b.must(t, "config", "set", "maxmemory", 0)
 		b.expectLength(t, orders, 701, 701)
-		d.gate.Unlock()
-		d.awaitNumber(1000)
-		stop()
+		d.drain(b, 1000)
 		d.expect("301-1000")
 		log.Logged(t, "group="+numbered.Consumer, true)
 
@@ -125,6 +132,7 @@ func TestTrimBehindAConsumerIsNoLoss(t *testing.T) {
 }
 
 func TestInstancesLoseNothingToTrims(t *testing.T) {
+	level.Long(t, "runs three instances for a while")
 	onAll(t, func(t *testing.T, binary string) {
 		b := launch(t, binary, "stream-node-max-entries 1", "--appendfsync", "no")
 		d := newDatabase(t)
