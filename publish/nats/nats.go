@@ -27,8 +27,10 @@
 //     default the server syncs to disk every two minutes, so with one replica a power failure
 //     can lose recent messages. With three replicas on independent machines, two hold a message
 //     before it is acknowledged. If that is not enough, set sync_interval: always.
-//   - A stream with memory storage or async persist mode can lose acknowledged messages in a
-//     crash. Do not use one.
+//   - A stream with memory storage loses its messages when all its servers restart. One with async persist mode loses
+//     the last in a crash, and one with interest retention and no consumer drops them all. Messages for such a stream are
+//     [relay.Backpressure], unless Config.Volatile is set. The publisher asks about a stream at its first message, when
+//     its sequences start anew, and every five seconds. It accepts a stream about which the server does not answer.
 //   - A stream acknowledges and drops a message whose Nats-Msg-Id it has seen within its duplicate
 //     window, two minutes by default. That counts as success. The header stands for the event's id,
 //     source and subject, and a replay has a new one. Retries after the window are stored again; the consumer's inbox
@@ -36,7 +38,7 @@
 //   - A maximum age, or a stream limit with the discard policy old, can delete unread messages.
 //   - A stream without acknowledgements (no_ack) never accepts anything here.
 //   - A stream with interest retention acknowledges and drops a message that no
-//     consumer's filter matches. [Publisher.Probe] warns if it has no consumer at all.
+//     consumer's filter matches.
 //   - Use NATS 2.11 or later. A 2.10 cluster can acknowledge a retry that it never
 //     stored. The publisher detects that. [Publisher.Probe] warns of an older server.
 //   - A cluster can know the id of a message that it has refused or not yet stored. For
@@ -121,6 +123,7 @@ package nats
 //
 //	publish.go, event.go             sending, and what a message holds
 //	errors.go, missing.go, probe.go  what a refusal means, and checks of the streams
+//	volatile.go                      streams that do not keep their messages
 //	source.go, open.go, durable.go   receiving: finding or creating the durable
 //	reader.go, pull.go, delivery.go  pulling messages, and storing them in order
 //	scanner.go, stream.go            reading straight from the stream
@@ -175,6 +178,9 @@ type Config struct {
 	// ProbeSubject selects the streams that Probe inspects if Stream is empty, for
 	// example "shop.>". Default: all streams of the account.
 	ProbeSubject string
+	// Volatile accepts a stream that can lose what it has acknowledged: one with memory storage, with persist mode
+	// async, or with interest retention and no consumer. Default: such a stream's messages wait, at no attempt.
+	Volatile bool
 }
 
 func (c Config) withDefaults() (_ Config, err error) {
@@ -204,9 +210,10 @@ type Publisher struct {
 	once   sync.Once
 	first  error // why the first attempt to connect failed
 
-	missing missing.Topics // by subject
-	denied  sync.Map       // subjects that the user may not publish to
-	deaf    atomic.Bool    // set if the user may not subscribe to its reply inbox
+	verdicts verdicts
+	missing  missing.Topics // by subject
+	denied   sync.Map       // subjects that the user may not publish to
+	deaf     atomic.Bool    // set if the user may not subscribe to its reply inbox
 }
 
 // Connect returns a publisher with its own connection to servers, a comma-separated list of

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -46,6 +48,20 @@ func (p *Publisher) unanswered(ctx context.Context, topic, subject string) error
 		return relay.Backpressure(fmt.Errorf("nats publisher: topic %q: the user may not publish to %q: grant the permission", topic, subject))
 	}
 	return p.ended(ctx, topic)
+}
+
+// untilDenied returns the context for a JetStream API request whose answer outlasts the call of ctx.
+// It ends soon if the user may not make the request.
+func (p *Publisher) untilDenied(ctx context.Context, request string) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
+	go func() {
+		for backoff.Sleep(ctx, 50*time.Millisecond) {
+			if p.mayNotAsk(request) {
+				cancel()
+			}
+		}
+	}()
+	return ctx, cancel
 }
 
 // mayNotAsk reports whether the connection's last error says that the user may not make this JetStream API request.

@@ -41,7 +41,7 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 		return found, fmt.Errorf("nats publisher: inspect streams: %w", err)
 	}
 	for _, s := range streams {
-		found.Warnings = append(found.Warnings, risks(s)...)
+		found.Warnings = append(found.Warnings, p.risks(s)...)
 	}
 	return found, nil
 }
@@ -75,16 +75,10 @@ func (p *Publisher) streams(ctx context.Context) ([]*jetstream.StreamInfo, error
 	return streams, list.Err()
 }
 
-func risks(s *jetstream.StreamInfo) (warnings []string) {
+func (p *Publisher) risks(s *jetstream.StreamInfo) (warnings []string) {
 	warn := func(text string) { warnings = append(warnings, "stream "+s.Config.Name+" "+text) }
-	if s.Config.Retention == jetstream.InterestPolicy && s.State.Consumers == 0 {
-		warn("has interest retention and no consumer, so it acknowledges messages and drops them: add a durable consumer, or use limits retention")
-	}
-	if s.Config.Storage == jetstream.MemoryStorage {
-		warn("has memory storage, so a restart can lose messages: use file storage")
-	}
-	if s.Config.PersistMode == jetstream.AsyncPersistMode {
-		warn("has persist mode async, so a crash can lose messages: use the default mode")
+	if risk := volatility(s); risk != "" && !p.cfg.Volatile {
+		warn(risk)
 	}
 	if s.Config.NoAck {
 		warn("sends no acknowledgements, so every attempt fails: turn no_ack off")

@@ -18,6 +18,7 @@ import (
 // Publish sends the messages and waits until they are acknowledged or ctx ends. Unacknowledged
 // messages fail, but may still arrive.
 func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []error {
+	p.listStreams(ctx)
 	errs := p.publish(ctx, messages, p.encode)
 
 	// A cluster's leader records an id before it stores the message. Some versions keep the id if they then refuse
@@ -46,11 +47,15 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 func (p *Publisher) publish(ctx context.Context, messages []relay.Message, encode func(*relay.Message) (*nats.Msg, error)) []error {
 	errs := make([]error, len(messages))
 	ready := make([]prepared, 0, len(messages))
+	began := time.Now()
 	for i := range messages {
 		msg, err := encode(&messages[i])
+		if err == nil {
+			err = p.checkRefused(ctx, messages[i].Topic, msg.Subject, began)
+		}
 		errs[i] = err
 		if err == nil {
-			ready = append(ready, prepared{i, msg, messages[i].Deadline})
+			ready = append(ready, prepared{i, msg, messages[i].Deadline, began})
 		}
 	}
 	sent := make(chan sending, len(ready))
@@ -75,6 +80,7 @@ type prepared struct {
 	place    int
 	msg      *nats.Msg
 	deadline time.Time
+	began    time.Time // the start of its call
 }
 
 // sending is the result of handing one message to the client: a pending acknowledgement or an error.
@@ -158,12 +164,12 @@ func (p *Publisher) outcome(ctx context.Context, s sending, topic string, missin
 	if err == nil {
 		select {
 		case ack := <-s.ack.Ok():
-			return p.acknowledged(ack, topic, s.msg.Subject)
+			return p.acknowledged(ctx, ack, topic, s.prepared)
 		case err = <-s.ack.Err():
 		case <-ctx.Done():
 			select {
 			case ack := <-s.ack.Ok():
-				return p.acknowledged(ack, topic, s.msg.Subject)
+				return p.acknowledged(ctx, ack, topic, s.prepared)
 			case err = <-s.ack.Err():
 			default:
 				return p.unanswered(ctx, topic, s.msg.Subject)
@@ -186,12 +192,12 @@ func (p *Publisher) outcome(ctx context.Context, s sending, topic string, missin
 // acknowledged accepts a message, even as a duplicate, only if the stream gave it a sequence number.
 // A 2.10 cluster records an id before it stores the message. It then answers a retry as a duplicate
 // with sequence 0, even if it never stores the first try.
-func (p *Publisher) acknowledged(ack *jetstream.PubAck, topic, subject string) error {
-	p.missing.Found(subject)
-	p.denied.Delete(subject)
+func (p *Publisher) acknowledged(ctx context.Context, ack *jetstream.PubAck, topic string, m prepared) error {
+	p.missing.Found(m.msg.Subject)
+	p.denied.Delete(m.msg.Subject)
 	p.deaf.Store(false)
 	if ack.Sequence == 0 {
 		return fmt.Errorf("nats publisher: topic %q: %w", topic, errOnlyID)
 	}
-	return nil
+	return p.checkAck(ctx, ack, topic, m.began)
 }

@@ -49,3 +49,25 @@ func overlap(a, b string) bool {
 	}
 	return len(as) == len(bs)
 }
+
+// within reports whether every subject that matches a also matches b.
+func within(a, b string) bool {
+	for {
+		x, restOfA, moreInA := strings.Cut(a, ".")
+		y, restOfB, moreInB := strings.Cut(b, ".")
+		switch {
+		case y == ">":
+			return true
+		case x == ">", x != y && y != "*", moreInA != moreInB:
+			return false
+		case !moreInA:
+			return true
+		}
+		a, b = restOfA, restOfB
+	}
+}
+
+// takes reports whether one of the filters takes all of a subject, which may have wildcards.
+func takes(filters []string, subject string) bool {
+	return slices.ContainsFunc(filters, func(filter string) bool { return within(subject, filter) })
+}

@@ -23,7 +23,7 @@ accepted when the stream has acknowledged it`},
 
 var natsNames = optionNames{
 	connection: "ca cert creds domain inbox_prefix key nkey password_file token_file",
-	publisher:  "missing_grace plain_headers prefix stream window",
+	publisher:  "missing_grace plain_headers prefix stream volatile window",
 	source:     "durable stream subjects",
 }
 
@@ -35,7 +35,7 @@ func openNATS(b *brokerURL, source string) (relay.Publisher, error) {
 		Source: source, Stream: b.options["stream"], Domain: b.options["domain"], PlainHeaders: b.list("plain_headers"),
 		Subject:      func(topic string) string { return prefix + topic },
 		ProbeSubject: prefix[:strings.LastIndex(prefix, ".")+1] + ">",
-		Window:       b.number("window"), MissingGrace: b.duration("missing_grace"),
+		Window:       b.number("window"), MissingGrace: b.duration("missing_grace"), Volatile: b.boolean("volatile", false),
 	}
 	options := natsOptions(b)
 	if b.err != nil {
