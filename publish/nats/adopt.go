@@ -54,7 +54,7 @@ func (r *reader) firstMark(ctx context.Context, v view, since time.Time) (at mar
 	if err != nil {
 		return at, false, err
 	}
-	_, lacks, err := r.findUnstored(ctx, beforeStart(v.ConsumerInfo), at.seq, since)
+	_, lacks, err := r.findUnstored(ctx, r.filters, beforeStart(v.ConsumerInfo), at.seq, since)
 	return at, !lacks, err
 }
 
@@ -95,7 +95,7 @@ func (r *reader) passAcked(ctx context.Context, v view, at mark, since time.Time
 	if isCut && resume.Before(since) {
 		since = resume
 	}
-	stored, lacks, err := r.findUnstored(ctx, low, v.acked(), since)
+	stored, lacks, err := r.findUnstored(ctx, r.filters, low, v.acked(), since)
 	if err != nil {
 		return at, err
 	}
@@ -115,9 +115,9 @@ func (r *reader) passAcked(ctx context.Context, v view, at mark, since time.Time
 
 // findUnstored reports whether the inbox lacks the last messages after low and up to high. If so, it returns
 // the sequence before them. Messages from before since count as stored.
-func (r *reader) findUnstored(ctx context.Context, low, high uint64, since time.Time) (stored uint64, lacks bool, err error) {
+func (r *reader) findUnstored(ctx context.Context, filters []string, low, high uint64, since time.Time) (stored uint64, lacks bool, err error) {
 	stored, err = searchBack(low, high, func(seq uint64) (bool, error) {
-		m, err := r.after(ctx, seq, r.filters, heads{})
+		m, err := r.after(ctx, seq, filters, heads{})
 		if m == nil || m.seq > high {
 			return false, err
 		}

@@ -148,8 +148,8 @@ func (d *durable) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		}
 	}
 	answer.Config.OptStartSeq = max(answer.Config.OptStartSeq, d.start)
-	if flaw := d.flaw(&answer.ConsumerInfo); flaw != "" {
-		return nil, fmt.Errorf("%v %s, or name another durable. %s", d, flaw, newDurableCost)
+	if why := flaw(&answer.ConsumerInfo); why != "" {
+		return nil, fmt.Errorf("%v %s, or name another durable. %s", d, why, newDurableCost)
 	}
 	return &answer.ConsumerInfo, nil
 }
@@ -170,7 +170,7 @@ const newDurableCost = "Beware: a new durable may start at the oldest message, a
 	"On interest retention, deleting a durable drops its unread messages"
 
 // flaw returns why the durable could lose or reorder messages, and the remedy. It returns "" for a safe one.
-func (d *durable) flaw(info *jetstream.ConsumerInfo) string {
+func flaw(info *jetstream.ConsumerInfo) string {
 	switch c := &info.Config; {
 	case c.DeliverSubject != "":
 		return "is a push consumer: delete it"
@@ -187,8 +187,6 @@ func (d *durable) flaw(info *jetstream.ConsumerInfo) string {
 		return "omits payloads: turn its headers_only off"
 	case c.InactiveThreshold > 0:
 		return "expires when it is not used: remove inactive_threshold from it and from the stream's consumer limits"
-	case len(d.Subjects) > 0 && !slices.Equal(filters(c), d.Subjects):
-		return fmt.Sprintf("has the subjects %s and not %s: change its filter (nats consumer edit)", strings.Join(filters(c), ","), strings.Join(d.Subjects, ","))
 	}
 	return ""
 }

@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,13 @@ func (r *reader) look(ctx, link context.Context, batch []*message) error {
 			continue
 		}
 		if err == nil {
+			err = r.adoptFilter(ctx, link, v)
+			if errors.Is(err, position.ErrElsewhere) && len(batch) == 0 { // leave it to the instance that reads
+				r.astray, r.looked = true, time.Now()
+				return nil
+			}
+		}
+		if err == nil {
 			err = r.catchUp(ctx, link, v, batch)
 		}
 		if errors.Is(err, position.ErrElsewhere) {
@@ -43,7 +51,7 @@ func (r *reader) look(ctx, link context.Context, batch []*message) error {
 			r.number = v.Delivered.Consumer
 		}
 		beyondTheEnd := max(r.at.seq, floor(v.ConsumerInfo)) > v.last
-		r.astray = beyondTheEnd || r.at.seq < beforeStart(v.ConsumerInfo)
+		r.astray = beyondTheEnd || r.at.seq < max(beforeStart(v.ConsumerInfo), r.at.direct)
 		r.looked = time.Now()
 		return nil
 	}
@@ -67,6 +75,19 @@ func (r *reader) locate(ctx context.Context) (v view, err error) {
 		return v, err
 	}
 	p, exists := all.Positions[r.key()]
+	r.ledger = r.readLedger(all)
+	if exists {
+		if err := r.takeOver(ctx, v, all, nil); err != nil {
+			return v, err
+		}
+	}
+	if wrong := r.wrongFilter(); wrong != nil {
+		// Record the filter before an operator follows the error's advice.
+		if at, damage := markOf(p); damage == nil && !p.Skip {
+			err = r.record(ctx, v, at, byReading)
+		}
+		return v, cmp.Or(err, wrong)
+	}
 	if r.needsDecision(v, p) {
 		return v, r.wait(ctx, v, p)
 	}
@@ -76,6 +97,9 @@ func (r *reader) locate(ctx context.Context) (v view, err error) {
 		at, err = r.correct(ctx, v, p)
 	} else {
 		at, err = r.enter(ctx, v, all)
+	}
+	if err == nil {
+		err = r.record(ctx, v, at, byReading)
 	}
 	if err != nil {
 		return v, err
@@ -96,7 +120,7 @@ func (r *reader) locate(ctx context.Context) (v view, err error) {
 		r.presence.begin()
 	}
 	r.at = at
-	r.owed.Store(minus(v.acked(), max(at.seq, v.gone)))
+	r.owed.Store(minus(v.acked(), max(at.seq, v.gone)) + r.owedByGain(v))
 	return v, nil
 }
 
@@ -104,6 +128,9 @@ func (r *reader) locate(ctx context.Context) (v view, err error) {
 func (r *reader) correct(ctx context.Context, v view, p position.Position) (mark, error) {
 	if p.Skip {
 		at, err := r.obey(ctx, v, p)
+		if err == nil {
+			err = r.record(ctx, v, at, bySkipping)
+		}
 		if err != nil {
 			return at, err
 		}
@@ -152,17 +179,34 @@ func (r *reader) catchUp(ctx, link context.Context, v view, batch []*message) er
 		}
 		return r.read(ctx, link, v, max(min(v.Delivered.Stream, v.last), newest), batch)
 	}
-	if r.at.seq < v.acked() {
-		if err := r.read(ctx, link, v, v.acked(), nil); err != nil {
+	end, err := r.undeliverable(link, v)
+	if err != nil {
+		return err
+	}
+	if r.at.seq < end {
+		if err := r.read(ctx, link, v, end, nil); err != nil {
 			return err
 		}
 	}
 	return r.follow(ctx, link, v.last)
 }
 
+// undeliverable returns the sequence up to which the consumer cannot expect its messages from the durable.
+func (r *reader) undeliverable(ctx context.Context, v view) (uint64, error) {
+	end := max(v.acked(), min(r.at.direct, v.last))
+	if v.NumPending > 0 || v.NumAckPending > 0 || v.last <= max(end, r.at.seq) {
+		return end, nil
+	}
+	next, err := r.after(ctx, max(end, r.at.seq), r.filters, heads{})
+	if next != nil && next.time.Before(v.TimeStamp) { // the filter has changed, and changed back
+		end = v.last
+	}
+	return end, err
+}
+
 // read stores the stream's messages up to end, together with the sorted messages that the reader holds.
 func (r *reader) read(ctx, link context.Context, v view, end uint64, held []*message) error {
-	scan := r.scan(max(r.at.seq, v.gone), end, held)
+	scan := r.scan(r.filters, max(r.at.seq, v.gone), end, held)
 	for first := true; ; first = false {
 		batch, err := scan.next(link)
 		if err != nil {
@@ -206,6 +250,9 @@ func (r *reader) numberAt(v view, seq uint64, batch []*message) uint64 {
 // follow moves the position to the sequence last, unless a message for the consumer lies on the way.
 // Otherwise the position of a quiet subject would fall out of the stream.
 func (r *reader) follow(ctx, link context.Context, last uint64) error {
+	if last == 0 && r.settings == nil { // an empty stream does not show what it has dropped
+		return nil
+	}
 	if last <= r.at.seq {
 		r.presence.begin()
 		return nil

@@ -53,6 +53,9 @@ func (r *reader) reportDropped(ctx context.Context, batch []*message, end uint64
 	switch {
 	case n == 0:
 		return nil
+	case r.filtered() && r.settings == nil:
+		return r.lose(ctx, n, fmt.Sprintf("the stream has dropped messages that the durable %q had not reached. If it has limits retention, some may have had its subjects: %s. "+
+			"To let the receiver see the retention, let the user publish to %s. %s", r.Durable, trimRemedy, r.subject("STREAM.INFO."+r.Stream), replayAdvice(p)))
 	case r.filtered():
 		return r.lose(ctx, n, fmt.Sprintf("the stream has dropped messages that the durable %q had not reached, and some may have had its subjects: %s. %s",
 			r.Durable, trimRemedy, replayAdvice(p)))
@@ -74,7 +77,7 @@ func (r *reader) beginsWith(batch []*message) bool {
 func (r *reader) gapMayBeLoss() bool {
 	if r.filtered() {
 		// Other retentions remove the messages of other subjects as soon as their consumers have them.
-		return r.retains(jetstream.LimitsPolicy) && !r.presence.unbroken()
+		return (r.settings == nil || r.retains(jetstream.LimitsPolicy)) && !r.presence.unbroken()
 	}
 	// Neither an empty stream's messages nor a cluster's new durable tell where the stream begins.
 	unknownStart := r.at.seq == 0 && r.settings == nil && r.conn.ConnectedClusterName() != ""
@@ -94,7 +97,7 @@ func (r *reader) countMissing(ctx context.Context, v view, batch []*message) (ui
 			return dropped, nil
 		}
 	}
-	scan := r.scan(max(r.at.seq, v.gone), v.acked(), batch)
+	scan := r.scan(r.filters, max(r.at.seq, v.gone), v.acked(), batch)
 	for !scan.done() {
 		found, err := scan.next(ctx)
 		if err != nil {
@@ -147,7 +150,7 @@ func (r *reader) reportCut(ctx context.Context, v view, at mark) (mark, error) {
 	if err != nil {
 		return at, err
 	}
-	at.peak = 0
+	at.peak, at.direct = 0, 0
 	return r.shift(ctx, at, max(kept, v.gone))
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -19,15 +20,24 @@ type mark struct {
 	stream int64  // when the stream was created
 	pulled uint64 // the last sequence that the durable has delivered to one of the consumer's instances
 	peak   uint64 // the sequence from which an operator has rewound the consumer
+	tag    string // names the filter by which the consumer has come to seq; "" if that is unknown
+	// direct is the sequence up to which the durable may have gone by another filter. So its messages are read from the stream.
+	direct uint64
 }
 
 const noteFormat = "delivery=%d time=%d stream=%d pulled=%d peak=%d"
+
+// filterFormat follows [noteFormat] if a mark has a tag.
+const filterFormat = " filter=%s direct=%d"
 
 func markOf(p position.Position) (mark, error) {
 	var m mark
 	_, err := fmt.Sscanf(p.Offset+" "+p.Note, "%d "+noteFormat, &m.seq, &m.number, &m.stamp, &m.stream, &m.pulled, &m.peak)
 	if err != nil {
 		return m, fmt.Errorf("the position in stream %q is damaged: %w: stop the receivers, and run `outbox skip`", p.Topic, err)
+	}
+	if i := strings.Index(p.Note, " filter="); i >= 0 {
+		_, _ = fmt.Sscanf(p.Note[i:], filterFormat, &m.tag, &m.direct) // a mark is valid without them
 	}
 	return m, nil
 }
@@ -80,6 +90,9 @@ func (r *reader) move(from string, to mark) position.Move {
 		to.stream = r.settings.Created.UnixNano()
 	}
 	note := fmt.Sprintf(noteFormat, to.number, to.stamp, to.stream, to.pulled, to.peak)
+	if to.tag != "" {
+		note += fmt.Sprintf(filterFormat, to.tag, to.direct)
+	}
 	return position.Move{Key: r.key(), From: from, To: to.offset(), Note: note, Asked: r.asked}
 }
 

@@ -65,8 +65,12 @@
 // the source waits for an operator. It never deletes a durable.
 //
 // If the durable is deleted, the source creates it again at the position. If you create it anew at an earlier sequence, the
-// source goes back there. At a later sequence, it waits for an operator. In a mirror of the same name, the
+// source goes back there, unless the durable also gains a subject. At a later sequence, it waits for an operator. In a mirror of the same name, the
 // source keeps its position if the mirror has the message there.
+//
+// If the durable's filter gains a subject, the source first reads that subject's earlier messages straight from the stream. It begins
+// after the consumer's start, its last skip, and what it has read of the subject before. A work-queue stream keeps the messages
+// that are read this way. The source never edits the filter: it fails while that differs from SourceConfig.Subjects.
 //
 // JetStream splits messages among instances and redelivers them out of order. But it numbers all
 // deliveries of a durable, so an instance notices each one that it did not get. It then reads the missing
@@ -107,14 +111,16 @@
 //   - The stream is created anew, or loses its end in a power failure. The source reads the new messages
 //     that reuse old sequences.
 //   - Another consumer uses the durable. The source also reads what the other took, if the stream still has it.
+//   - The durable has passed messages of a subject that it has gained, and they may be from before a skip.
 //   - There is no position, and the durable is deleted or the inbox lacks the last acknowledged messages.
 //     Without a position, a purge may go unseen.
 //
 // It cannot see a message removed from the middle of the stream, or a power failure that takes only unread messages.
 // With a filter, it cannot see what an interest or work-queue stream drops, or what any stream drops during an election or
-// stall of under 15 seconds. With a filter and without the permission for STREAM.INFO, it misses all dropped messages.
+// stall of under 15 seconds. It can miss a subject that leaves the filter and returns within a second.
 //
-// A report can be false. Without that permission, this happens if the durable is new and the message at the position is gone.
+// A report can be false. Without the permission for STREAM.INFO, this happens if the durable is new and the message at the position is gone,
+// or if a source with a filter was stopped or behind on an interest or work-queue stream.
 // With a filter on a clustered work-queue stream, it happens if a database write takes longer than the durable's ack_wait.
 // A restore can also cause a report, if the backup is older than the durable or holds a pending "outbox skip".
 package nats
@@ -129,6 +135,7 @@ package nats
 //	scanner.go, stream.go            reading straight from the stream
 //	mark.go, look.go                 the position, and comparing the durable with it
 //	adopt.go, skip.go                the first position, and an operator's skip
+//	ledger.go, record.go, gain.go    how far each subject is read, and a filter that changes
 //	undecided.go                     whether another program has moved the durable
 //	loss.go, presence.go             finding losses, and their reports
 //	permission.go, subjects.go       missing permissions, and subjects that the stream lacks

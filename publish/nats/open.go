@@ -15,12 +15,12 @@ import (
 	"github.com/outbox-suite/outbox/receive"
 )
 
-// open finds or creates the durable and its position. A new consumer skips the messages from before start.
-func (r *reader) open(ctx context.Context, start time.Time) error {
+// open finds or creates the durable and its position. A new consumer skips the messages from before its start.
+func (r *reader) open(ctx context.Context) error {
 	past := r.memory.Past() // ask first: another instance may be about to create the durable and catch up
 	info, err := r.info(ctx)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
-		if err := r.createMissing(ctx, start, past); err != nil {
+		if err := r.createMissing(ctx, r.startAt, past); err != nil {
 			return err
 		}
 		r.wasMissing = true
@@ -61,7 +61,7 @@ func (r *reader) warnOfFilter(ctx context.Context) {
 			"subjects", strings.Join(r.filters, ","))
 	}
 	if r.settings == nil {
-		log.WarnContext(ctx, "cannot see whether the stream drops unread messages: let the user publish to "+r.subject("STREAM.INFO."+r.Stream))
+		log.WarnContext(ctx, "cannot see the stream's retention, so a reported loss may be false: let the user publish to "+r.subject("STREAM.INFO."+r.Stream))
 	}
 }
 
@@ -138,16 +138,21 @@ func (r *reader) enter(ctx context.Context, v view, all position.Snapshot) (at m
 	if err != nil {
 		return at, err
 	}
+	if err := r.takeOver(ctx, v, all, here); err != nil {
+		return at, err
+	}
 	if len(here) == 0 {
 		if err := r.reportReplaced(ctx, v, others); err != nil {
 			return at, err
 		}
 	}
-	undecided := false
+	undecided, how := false, byStarting
 	switch {
 	case len(here) > 0 && here[0].Skip:
+		how = bySkipping
 		at, err = r.obey(ctx, v, here[0].Position)
 	case len(here) > 0 && !here[0].Stale:
+		how = byInheriting
 		at, err = r.inherit(ctx, v, here[0])
 		if err == nil {
 			undecided, err = r.replacedAhead(ctx, v, here[0].Position, at)
@@ -158,6 +163,12 @@ func (r *reader) enter(ctx context.Context, v view, all position.Snapshot) (at m
 		at, err = r.adopt(ctx, v, r.memory.Past().Recent)
 	}
 	if err != nil {
+		return at, err
+	}
+	if how == byStarting && len(r.ledger.lines) == 0 {
+		at.tag = tagOf(r.filters)
+	}
+	if err := r.record(ctx, v, at, how); err != nil {
 		return at, err
 	}
 	moves := []position.Move{r.move("", at)}
@@ -184,6 +195,7 @@ func (r *reader) inboxCovers(v view) bool {
 }
 
 // inherit returns the mark of an earlier durable, unless an operator has let this one begin before it.
+// A durable with a wider filter does that for the added subjects, which is no reason to read the others again.
 func (r *reader) inherit(ctx context.Context, v view, earlier namesake) (mark, error) {
 	if earlier.at.matches(v.ConsumerInfo) {
 		return earlier.at, nil
@@ -198,7 +210,7 @@ func (r *reader) inherit(ctx context.Context, v view, earlier namesake) (mark, e
 			return mark{}, err
 		}
 	}
-	if max(floor(v.ConsumerInfo), v.gone) < earlier.at.seq {
+	if max(floor(v.ConsumerInfo), v.gone) < earlier.at.seq && !r.ledger.widens(r.filters) {
 		r.tracker.LogRewind(ctx, "stream", r.Stream, "position", earlier.at.seq, "group", floor(v.ConsumerInfo))
 		at, err := r.skip(ctx, v)
 		at.peak = earlier.at.reached()

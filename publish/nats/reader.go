@@ -31,7 +31,9 @@ type reader struct {
 	memory   receive.Memory
 	tracker  *track.Tracker
 	presence *presence
-	filters  []string
+	startAt  time.Time // the consumer's start; it may be zero
+	filters  []string  // the durable's, at the last look
+	ledger   *ledger   // as of the last look
 	leads    track.Leads
 	// wasMissing says that the reader has found no durable, and has reported what that means.
 	wasMissing bool
@@ -93,6 +95,7 @@ func (r *reader) stop(ctx context.Context) {
 	defer cancel()
 	r.followAtStop(ctx)
 	_ = r.noteStop(ctx)
+	_ = r.recordAtStop(ctx)
 }
 
 // take stores and acknowledges a batch, which may be empty. It then looks at the position, if that is due.
@@ -126,6 +129,13 @@ func (r *reader) storeBatch(ctx, link context.Context, batch []*message, prefetc
 	if !follows {
 		return r.look(ctx, link, batch)
 	}
+	fits, err := r.fitsFilter(link, batch)
+	if err != nil {
+		return err
+	}
+	if !fits {
+		return r.look(ctx, link, batch)
+	}
 	if prefetch {
 		if err := r.puller.pull(); err != nil {
 			return err
@@ -135,7 +145,7 @@ func (r *reader) storeBatch(ctx, link context.Context, batch []*message, prefetc
 	to.number = max(to.number, number)
 	r.number = number
 	began := time.Now()
-	err := r.advance(ctx, link, batch, to)
+	err = r.advance(ctx, link, batch, to)
 	if errors.Is(err, position.ErrElsewhere) {
 		r.number = 0
 		return r.look(ctx, link, batch)
@@ -177,9 +187,11 @@ func (r *reader) advance(ctx, link context.Context, batch []*message, to mark) e
 	if err := r.reportDropped(link, batch, to.seq); err != nil {
 		return err
 	}
-	deliveries := make([]receive.Delivery, len(batch))
-	for i, m := range batch {
-		deliveries[i] = m.delivery(r.Stream)
+	deliveries := make([]receive.Delivery, 0, len(batch))
+	for _, m := range batch {
+		if m.seq > min(r.at.seq, r.at.direct) { // the inbox may have forgotten the others
+			deliveries = append(deliveries, m.delivery(r.Stream))
+		}
 	}
 	began := time.Now()
 	if err := r.tracker.Store(ctx, deliveries, r.move(r.at.offset(), to)); err != nil {

@@ -27,8 +27,8 @@ type scanner struct {
 
 // scan returns a scanner for the sequences after at and up to end, which the stream must have reached.
 // It also yields the sorted messages that the reader holds, which the stream may have dropped.
-func (r *reader) scan(at, end uint64, held []*message) *scanner {
-	return &scanner{durable: r.durable, filters: r.filters, at: at, end: end, width: 1, ready: slices.Clone(held)}
+func (d *durable) scan(filters []string, at, end uint64, held []*message) *scanner {
+	return &scanner{durable: d, filters: filters, at: at, end: end, width: 1, ready: slices.Clone(held)}
 }
 
 func (s *scanner) done() bool { return s.at >= s.end && len(s.ready) == 0 }

@@ -23,7 +23,8 @@ type SourceConfig struct {
 	// Stream is the stream to read. Default: the one stream that takes Subjects.
 	Stream string
 	// Subjects selects the messages, for example "orders.>". Default: those of the durable if it exists,
-	// or else the whole stream.
+	// or else the whole stream. To change them, also edit the durable's filter. The consumer then gets
+	// the earlier messages of an added subject too.
 	Subjects []string
 	// Durable names the durable consumer that all instances share. Default: the consumer's name.
 	// A durable under a new name starts at the oldest message. If one consumer reads two brokers' streams of the
@@ -164,8 +165,8 @@ func (s *Source) receive(ctx, link context.Context, broken context.CancelCauseFu
 	if err != nil {
 		return err
 	}
-	r := &reader{durable: d, sink: sink, memory: receive.MemoryOf(sink), tracker: track.New(ctx, sink), presence: s.presence}
-	if err := r.open(link, s.start); err != nil {
+	r := &reader{durable: d, sink: sink, memory: receive.MemoryOf(sink), tracker: track.New(ctx, sink), presence: s.presence, startAt: s.start}
+	if err := r.open(link); err != nil {
 		return err
 	}
 	return r.run(ctx, link)

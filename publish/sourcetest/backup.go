@@ -43,7 +43,9 @@ func (m *memory) clone() *memory {
 // mark changes every position.
 func (b *backup) mark(change func(*position.Position)) {
 	for key, p := range b.positions {
-		change(&p)
-		b.positions[key] = p
+		if key.Partition != position.Aside {
+			change(&p)
+			b.positions[key] = p
+		}
 	}
 }

@@ -470,6 +470,18 @@ func TestSourceReportsTrims(t *testing.T) {
 		if s.catchUp(m, source, 1); !strings.Contains(log.String(), "STREAM.INFO."+s.name) {
 			t.Errorf("the log does not name the permission: %s", log.String())
 		}
+		s.wantLoss(m, 0, "STREAM.INFO."+s.name)
+	})
+	t.Run("DeniedAndEmpty", func(t *testing.T) {
+		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
+		s.catchUp(m, s.filtered(asBlind), 3)
+		s.junk("a", 20)
+		s.must(s.stream().Purge(t.Context()))
+		s.connect(m, s.filtered(asBlind))
+		s.awaitPull()
+		s.send(1, 0)
+		s.awaitAll()
+		s.wantLoss(m, 0, dropped)
 	})
 }
 

@@ -33,17 +33,19 @@ type memory struct {
 type tables struct {
 	stored    map[string]bool
 	bodies    []string // in the order in which they were stored
+	ids       []string // likewise
 	positions map[position.Key]position.Position
 }
 
 func (t tables) clone() tables {
-	return tables{maps.Clone(t.stored), slices.Clone(t.bodies), maps.Clone(t.positions)}
+	return tables{maps.Clone(t.stored), slices.Clone(t.bodies), slices.Clone(t.ids), maps.Clone(t.positions)}
 }
 
 func (t *tables) add(batch []receive.Delivery) {
 	for _, d := range batch {
 		if !t.stored[d.ID] {
 			t.stored[d.ID] = true
+			t.ids = append(t.ids, d.ID)
 			t.bodies = append(t.bodies, strings.TrimSpace(string(d.Body)))
 		}
 	}
@@ -74,8 +76,10 @@ func (m *memory) backUp() (restore func()) {
 func (m *memory) edit(change func(*position.Position)) {
 	m.with(func() {
 		for key, p := range m.positions {
-			change(&p)
-			m.positions[key] = p
+			if key.Partition != position.Aside {
+				change(&p)
+				m.positions[key] = p
+			}
 		}
 	})
 }

@@ -249,8 +249,8 @@ func TestOperatorReplacesTheDurable(t *testing.T) {
 			s.wantUndecided(m, source)
 			s.catchUp(m, source, 1)
 			s.awaitIntact(m)
-			if len(m.positions) != 1 {
-				t.Errorf("got the positions %v, want only the new one", m.positions)
+			if len(m.positions) != 3 {
+				t.Errorf("got the rows %v, want only the new position, its origin and its subject", m.positions)
 			}
 		})
 	}

@@ -27,6 +27,9 @@ type Key struct {
 	Incarnation string `json:"incarnation,omitempty"`
 }
 
+// Aside is the partition of a row that is no position. A source keeps it beside one, and operators do not see it.
+const Aside = -1
+
 // maxName is the most bytes in a text of a [Key].
 const maxName = 255
 
