@@ -1,5 +1,5 @@
 // Package brokers_test holds the Go on the brokers' pages, so that the compiler checks it.
-// No test calls the functions that need a real broker.
+// test/recipes runs the pages' copies on brokers, together with this file.
 package brokers_test
 
 import (

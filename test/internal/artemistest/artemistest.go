@@ -33,6 +33,9 @@ const (
 // Guest is a second user. It may only send, and not to addresses that begin with "private.". See [Server.SetPassword].
 const Guest = "guest"
 
+// Relay is a third user, with [Password]. It has only the role of that name, which a test may give rights.
+const Relay = "relay"
+
 // A Server keeps its address and journal across restarts. It does not create addresses that begin with "missing.".
 type Server struct {
 	proctest.Process
@@ -59,7 +62,7 @@ func Start(tb testing.TB, properties ...string) *Server {
 	path := script(tb)
 	port := freeport.For(tb)
 	s := &Server{Address: freeport.Address(port), dir: tb.TempDir()}
-	roles := os.WriteFile(filepath.Join(s.dir, "roles"), []byte("all="+User+"\nsenders="+Guest+"\n"), 0o600)
+	roles := os.WriteFile(filepath.Join(s.dir, "roles"), []byte("all="+User+"\nsenders="+Guest+"\n"+Relay+"="+Relay+"\n"), 0o600)
 	if err := errors.Join(roles, s.SetPassword(Password)); err != nil {
 		tb.Fatal(err)
 	}
@@ -85,7 +88,7 @@ func (s *Server) SetPassword(password string) error {
 	s.resets++
 	path, later := filepath.Join(s.dir, "users"), time.Now().Add(time.Duration(s.resets)*time.Minute) // the server compares times
 	return errors.Join(
-		os.WriteFile(path+".new", []byte(User+"="+Password+"\n"+Guest+"="+password+"\n"), 0o600),
+		os.WriteFile(path+".new", []byte(User+"="+Password+"\n"+Relay+"="+Password+"\n"+Guest+"="+password+"\n"), 0o600),
 		os.Chtimes(path+".new", later, later),
 		os.Rename(path+".new", path))
 }

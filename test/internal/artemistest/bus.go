@@ -8,8 +8,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -19,36 +17,14 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
+
+	"github.com/outbox-suite/outbox/test/internal/tlstest"
 )
 
 // WithTLS returns an address that ends TLS and leads to the server.
 func (s *Server) WithTLS(tb testing.TB, config *tls.Config) string {
 	tb.Helper()
-	listener, err := tls.Listen("tcp", "127.0.0.1:0", config)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() { _ = listener.Close() })
-	pipe := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from)
-		_, _ = to.Close(), from.Close()
-	}
-	go func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			server, err := new(net.Dialer).DialContext(tb.Context(), "tcp", s.Address)
-			if err != nil {
-				_ = client.Close()
-				continue
-			}
-			go pipe(client, server)
-			go pipe(server, client)
-		}
-	}()
-	return listener.Addr().String()
+	return tlstest.Front(tb, config, s.Address)
 }
 
 // A Claim is a request to $cbs, the node of Azure Service Bus that takes tokens.

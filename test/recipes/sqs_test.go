@@ -1,0 +1,31 @@
+package recipes
+
+import (
+	"strings"
+	"testing"
+)
+
+func sqsTrials(p *page) trials {
+	setup := p.block(`^aws `)
+	relay, receive, plain := p.command(`relay .*prefix=`), p.command(`receive`), p.command(`relay .*plain_body=`)
+	publish, consume := p.functions("publishToSQS", "consumeFromSQS")
+	relayPolicy, consumerPolicy := p.fenced(`sqs:SendMessage`), p.fenced(`sqs:ReceiveMessage`)
+	receivePlain := program{command: receive.command + " " + p.says("reads such messages with `(.+?)`")}
+
+	try := func(relay, consumer program) func(*testing.T, *site) {
+		return func(_ *testing.T, s *site) {
+			a := startAmazon(s, setup)
+			s.survive(flow{broker: a, relay: a.limit(relay, "sqs", relayPolicy), consumer: a.limit(consumer, "sqs", consumerPolicy)})
+		}
+	}
+	return trials{
+		"command": try(relay, receive),
+		"Go":      try(publish, consume),
+		"plain body": func(t *testing.T, s *site) {
+			if !strings.Contains(plain.command, "prefix=") { // so the queue's name has none
+				s.replace(`shop-`, "")
+			}
+			try(plain, receivePlain)(t, s)
+		},
+	}
+}
