@@ -15,11 +15,12 @@ import (
 // The source never edits the filter itself. Old and new instances of a rolling deploy would undo each other's
 // edits, and an interest stream deletes a subject's messages when the subject leaves the filter.
 
-// wrongFilter returns an error if the durable has other subjects than the source.
+// hasSubjects reports whether the durable has the subjects that the source names, if it names any.
+func (r *reader) hasSubjects() bool {
+	return len(r.Subjects) == 0 || slices.Equal(r.filters, r.Subjects)
+}
+
 func (r *reader) wrongFilter() error {
-	if len(r.Subjects) == 0 || slices.Equal(r.filters, r.Subjects) {
-		return nil
-	}
 	return fmt.Errorf("%v has the subjects %s and not %s: change its filter (nats consumer edit), or name another durable. %s",
 		r.durable, strings.Join(r.filters, ","), strings.Join(r.Subjects, ","), newDurableCost)
 }

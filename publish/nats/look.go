@@ -81,12 +81,12 @@ func (r *reader) locate(ctx context.Context) (v view, err error) {
 			return v, err
 		}
 	}
-	if wrong := r.wrongFilter(); wrong != nil {
+	if !r.hasSubjects() {
 		// Record the filter before an operator follows the error's advice.
 		if at, damage := markOf(p); damage == nil && !p.Skip {
 			err = r.record(ctx, v, at, byReading)
 		}
-		return v, cmp.Or(err, wrong)
+		return v, cmp.Or(err, r.wrongFilter())
 	}
 	if r.needsDecision(v, p) {
 		return v, r.wait(ctx, v, p)
@@ -285,7 +285,7 @@ func (r *reader) follow(ctx, link context.Context, last uint64) error {
 // followAtStop passes the messages of other subjects that have come since the last look. If that fails
 // and the stream drops them, the next start reports a possible loss.
 func (r *reader) followAtStop(ctx context.Context) {
-	if !r.filtered() || r.astray || !r.presence.unbroken() {
+	if !r.filtered() || r.astray || r.at.tag != tagOf(r.filters) || !r.presence.unbroken() {
 		return
 	}
 	stream, err := r.bounds(ctx)

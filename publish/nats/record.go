@@ -111,7 +111,7 @@ func (r *reader) beginLedger(ctx context.Context, v view, at mark, how arrival) 
 		first.tag = unsure
 	}
 	l.lines[origin] = first
-	if how == byStarting || r.wrongFilter() != nil {
+	if how == byStarting || !r.hasSubjects() {
 		return nil
 	}
 	return r.checkFirstFilter(ctx, at, past)
