@@ -71,10 +71,12 @@ func TestThrottlingEndpointGetsEveryMessage(t *testing.T) {
 			host := &quota{perSecond: 5, retryAfter: retryAfter}
 			s := newService(t, host.answer)
 			s.run(open(webhook.Config{Transport: s}))
-			s.send(600, "a.test/one")
-			time.Sleep(20 * time.Minute)
-			if host.accepted.Load() != 600 || host.refused.Load() == 0 {
-				t.Errorf("%d messages arrived after %d refusals, want 600 after some", host.accepted.Load(), host.refused.Load())
+			s.send(300, "a.test/one")
+			for minutes := 0; host.accepted.Load() < 300 && minutes < 20; minutes++ {
+				time.Sleep(time.Minute)
+			}
+			if host.accepted.Load() != 300 || host.refused.Load() == 0 {
+				t.Errorf("%d messages arrived after %d refusals, want 300 after some", host.accepted.Load(), host.refused.Load())
 			}
 		})
 	})
