@@ -2,7 +2,7 @@ package passthrough
 
 import "errors"
 
-// Unreachable marks the error of a Probe that could not connect, so that its publisher cannot send any message.
+// Unreachable marks the error of a Probe whose publisher cannot send any message, as when it could not connect.
 func Unreachable(publisher any, err error) error { return unreachableError{err, publisher} }
 
 // IsUnreachable reports whether err says that this very publisher cannot connect. One that

@@ -20,7 +20,7 @@ func (l *Login) Err() error {
 	if l.worked.Load() {
 		return nil
 	}
-	return errors.New("the relay has not logged in at its broker yet: check the address and the login; the log has the error")
+	return errors.New("the relay has not logged in at its broker yet: check the address, the login and the broker's settings; the log has the error")
 }
 
 // Retry calls probe with growing delays, until the login is confirmed or ctx ends. The tries count from 1.
