@@ -26,13 +26,11 @@ func redisTrials(p *page) trials {
 	start := func(s *site) redisServer {
 		s.replace(`(maxlen=|MaxLen: +)[\d_]+`, "${1}100")
 		r := startRedis(s, conf)
+		s.replace(`[A-Z]+_PASSWORD`, "secret")
+		r.cli("ACL SETUSER billing " + strings.Join(forLosses, " "))
 		for _, line := range acl {
 			r.cli(line)
 		}
-		// The page leaves it to the reader to give the users a login, and to save them.
-		r.cli("ACL SETUSER relay on >secret")
-		r.cli("ACL SETUSER billing on >secret " + strings.Join(forLosses, " "))
-		r.cli("CONFIG REWRITE")
 		return r
 	}
 	const backlog = 400 // Redis trims up to a hundred entries late

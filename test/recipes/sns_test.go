@@ -39,7 +39,6 @@ func snsTrials(p *page) trials {
 		"Go":      try(publish, receive),
 		"envelopes": func(t *testing.T, s *site) {
 			s.replace(` --attributes RawMessageDelivery=true`, "")
-			s.replace(`shop-events`, "shop-orders") // the topic that the page creates
 			try(relay, unwrap)(t, s)
 		},
 	}

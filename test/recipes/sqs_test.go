@@ -1,13 +1,10 @@
 package recipes
 
-import (
-	"strings"
-	"testing"
-)
+import "testing"
 
 func sqsTrials(p *page) trials {
 	setup := p.block(`^aws `)
-	relay, receive, plain := p.command(`relay .*prefix=`), p.command(`receive`), p.command(`relay .*plain_body=`)
+	relay, receive, plain := p.command(`relay [^&]*$`), p.command(`receive`), p.command(`relay .*plain_body=`)
 	publish, consume := p.functions("publishToSQS", "consumeFromSQS")
 	relayPolicy, consumerPolicy := p.fenced(`sqs:SendMessage`), p.fenced(`sqs:ReceiveMessage`)
 	receivePlain := program{command: receive.command + " " + p.says("reads such messages with `(.+?)`")}
@@ -19,13 +16,8 @@ func sqsTrials(p *page) trials {
 		}
 	}
 	return trials{
-		"command": try(relay, receive),
-		"Go":      try(publish, consume),
-		"plain body": func(t *testing.T, s *site) {
-			if !strings.Contains(plain.command, "prefix=") { // so the queue's name has none
-				s.replace(`shop-`, "")
-			}
-			try(plain, receivePlain)(t, s)
-		},
+		"command":    try(relay, receive),
+		"Go":         try(publish, consume),
+		"plain body": try(plain, receivePlain),
 	}
 }
