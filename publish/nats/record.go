@@ -195,7 +195,7 @@ func (r *reader) reportPassed(ctx context.Context, subjects []string, end uint64
 	return r.memory.Lost(ctx, receive.Loss{
 		ID: r.lossID("gained", tagOf(subjects)), Topic: r.Stream,
 		Reason: fmt.Sprintf("the %v has passed messages of %s before sequence %d that are not stored, as when it gains a subject. "+
-			"The receiver cannot tell whether they were skipped on purpose. To get them, run `outbox replay` on each producer's outbox",
+			"The receiver cannot tell whether they were skipped on purpose. To get them, run outbox replay on each producer's outbox",
 			r.durable, strings.Join(subjects, ","), end+1),
 	})
 }

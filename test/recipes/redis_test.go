@@ -21,13 +21,12 @@ func redisTrials(p *page) trials {
 	relay := p.command(`relay`).with("OUTBOX_REDIS_USER=relay", "OUTBOX_REDIS_PASSWORD=secret")
 	receive := p.command(`receive`).with("OUTBOX_REDIS_USER=billing", "OUTBOX_REDIS_PASSWORD=secret")
 	publish, consume := p.functions("publishToRedis", "consumeFromRedis")
-	url, forLosses := p.says(`"REDIS_URL"\)\) // (\S+)`), p.quotes(`To see all losses(.*)`)
+	url := p.says(`"REDIS_URL"\)\) // (\S+)`)
 
 	start := func(s *site) redisServer {
 		s.replace(`(maxlen=|MaxLen: +)[\d_]+`, "${1}100")
 		r := startRedis(s, conf)
 		s.replace(`[A-Z]+_PASSWORD`, "secret")
-		r.cli("ACL SETUSER billing " + strings.Join(forLosses, " "))
 		for _, line := range acl {
 			r.cli(line)
 		}
