@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
@@ -15,7 +16,8 @@ import (
 // A selection locks nothing, and is not a snapshot. A message that changes its state while it is read may count under
 // either state, and one that just comes due may be left out.
 //
-// A large selection takes a few megabytes of memory and a temporary file, so close it. It is not safe for concurrent use.
+// A large selection takes a few megabytes of memory and a temporary file, so close it.
+// Only Len and Changed are safe for concurrent use.
 type Selection struct {
 	o      *Outbox
 	counts selection.Counts
@@ -25,6 +27,8 @@ type Selection struct {
 	set    *selection.Set // only for a requeue or a discard
 	apply  applyFunc      // nil once applied or closed
 	close  func() error
+
+	changed *atomic.Int64
 }
 
 // An applyFunc changes the selected messages, and returns their number.
@@ -42,6 +46,9 @@ func audited(action, flags string, do func(context.Context) (int, error)) applyF
 
 // Len returns the number of messages.
 func (s *Selection) Len() int { return s.counts.Len }
+
+// Changed returns how many messages [Operator.Apply] has changed so far. Call it from another goroutine to show progress.
+func (s *Selection) Changed() int { return int(s.changed.Load()) }
 
 // States returns how many messages were in each state. For a replay of several states on an engine from another
 // module, it is empty.

@@ -67,6 +67,7 @@ func (s *Source) change(ctx context.Context, set *Set, do func([]entry) (int, er
 		}
 		err = inParts(ctx, s, &s.writes, step, func(part []entry) error {
 			n, err := do(part)
+			s.Changed.Add(int64(n))
 			total += n
 			return err
 		})
