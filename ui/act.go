@@ -2,11 +2,9 @@ package ui
 
 import (
 	"context"
-	"errors"
-	"maps"
 	"net/http"
 	"net/url"
-	"slices"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -124,12 +122,6 @@ func (d confirmData) Title() string {
 // MostWhy returns the greatest length of a reason.
 func (confirmData) MostWhy() int { return dialect.MaxWhy }
 
-// ask keeps o, and shows its confirmation page.
-func (p *Page) ask(w http.ResponseWriter, r *http.Request, o *order) {
-	p.keep(r, o)
-	p.render(w, r, http.StatusOK, "confirm", o.shown.Word, o.shown)
-}
-
 // actionOf returns the action that r names. It fails if the page is read-only.
 func (p *Page) actionOf(r *http.Request) (name string, a action, err error) {
 	name = r.PathValue("action")
@@ -198,7 +190,7 @@ func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Va
 	data.Hints = p.hints(data, s)
 	data.LeavesReady = data.Name == outbox.ActionDiscard && s.Has(outbox.Shelved) && !s.Has(outbox.Ready)
 	data.Command = p.command(data.Name, flags, data.Count)
-	data.Back = p.path + origin(data.Name, s)
+	data.Back = p.origin(r, data.Name, s)
 	if data.Count == 0 {
 		_ = selection.Close() // it holds nothing
 		p.render(w, r, http.StatusOK, "confirm", data.Word, data)
@@ -208,17 +200,25 @@ func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Va
 	return nil
 }
 
+// listPage matches the path of a page whose buttons lead to an action, below the outbox's or the shop's.
+var listPage = regexp.MustCompile(`^(parked(/\d+)?|find)$`)
+
 // origin returns the page that an operator returns to from a confirmation.
-func origin(action string, s search) string {
+func (p *Page) origin(r *http.Request, action string, s search) string {
+	if from, err := url.Parse(r.Referer()); err == nil {
+		for _, root := range []string{p.path, p.shop} {
+			if page, ok := strings.CutPrefix(from.EscapedPath(), root); ok && root != "" && listPage.MatchString(page) {
+				return from.RequestURI()
+			}
+		}
+	}
 	switch {
 	case actions[action].ofDone:
-		q := maps.Clone(s.fields)
-		q.Set("limit", s.Limit())
-		return action + "?" + q.Encode()
+		return p.path + action + "?" + string(encoded(s.Form(action).values))
 	case s.Has(outbox.Ready): // the list of parked messages has no such state
-		return "find?" + url.Values{"id": s.fields["id"]}.Encode()
+		return p.path + "find?" + string(encoded(url.Values{"id": s.fields["id"]}))
 	}
-	return "parked?" + s.fields.Encode()
+	return p.path + "parked?" + string(s.Encode())
 }
 
 // command returns the equivalent command line.
@@ -227,87 +227,4 @@ func (p *Page) command(name, flags string, limit int) string {
 		flags += " --limit " + strconv.Itoa(limit)
 	}
 	return commandLine(p.place, name, flags)
-}
-
-// maxForm limits the size of a form, which holds a percent-encoded reason and the name of a pending action.
-const maxForm = 16 << 10
-
-var errNoOrder = failure{
-	http.StatusConflict, "There is nothing to confirm", "The action has already run, has expired or has made room for newer ones, or the program was restarted. Check the audit, then start again.",
-}
-
-func (p *Page) act(w http.ResponseWriter, r *http.Request) error {
-	name, _, err := p.actionOf(r)
-	if err != nil {
-		return err
-	}
-	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	if err := r.ParseForm(); err != nil {
-		return failure{http.StatusBadRequest, "The form cannot be read", "Begin again, with a shorter reason."}
-	}
-	t := p.ticket(r, name, r.PostForm.Get("order"))
-	why := strings.TrimSpace(strings.ReplaceAll(r.PostForm.Get("why"), "\r\n", "\n"))
-	problem := ""
-	switch {
-	case why == "":
-		problem = "Say why: the reason is kept in the audit."
-	case len(why) > dialect.MaxWhy:
-		problem = "The reason has " + plural(len(why), "byte") + ": shorten it to " + grouped(dialect.MaxWhy) + "."
-	}
-	if problem != "" {
-		data, ok := p.pending.shown(t)
-		if !ok {
-			return errNoOrder
-		}
-		data.Why, data.Problem = why, problem
-		p.render(w, r, http.StatusUnprocessableEntity, "confirm", data.Word, data)
-		return nil
-	}
-	operator, err := p.box.As(t.who, why)
-	if err != nil {
-		return err
-	}
-	o, ok := p.pending.take(t)
-	if !ok {
-		return errNoOrder
-	}
-	defer o.close()
-	switch {
-	case o.shown.Change != nil:
-		return p.actOnScope(w, r, operator, o.shown.Change)
-	case o.shown.Edit != nil:
-		return p.actOnPayload(w, r, operator, o)
-	}
-	return p.actOnSelection(w, r, operator, o)
-}
-
-// actionDone names an order that only carries an action's notes to the next page.
-const actionDone = "done"
-
-func (p *Page) actOnSelection(w http.ResponseWriter, r *http.Request, operator *outbox.Operator, o *order) error {
-	n, err := operator.Apply(r.Context(), o.selection)
-	p.log.InfoContext(r.Context(), "ui: "+o.shown.Name, "who", whoOf(r), "messages", n, "failed", err != nil)
-	if errors.Is(err, outbox.ErrInvalid) {
-		return err
-	}
-	if err != nil {
-		return failure{http.StatusServiceUnavailable, "The action failed", plural(n, "message") + " " + o.shown.past + " before: " + err.Error()}
-	}
-	p.showResult(w, r, o, n)
-	return nil
-}
-
-// showResult leads to the audit, with the notes that are new since the confirmation. The order has changed n messages.
-func (p *Page) showResult(w http.ResponseWriter, r *http.Request, o *order, n int) {
-	notes := slices.DeleteFunc(o.selection.Notes(), func(note string) bool { return slices.Contains(o.shown.Notes, note) })
-	if n < o.shown.Count {
-		notes = append(notes, o.shown.past+" "+grouped(int64(n))+" of "+plural(o.shown.Count, "message")+": the rest had changed since the count")
-	}
-	next := p.path + "audit?done"
-	if len(notes) > 0 {
-		result := &order{shown: confirmData{Name: actionDone, Notes: notes}}
-		p.keep(r, result)
-		next += "=" + result.shown.Order
-	}
-	http.Redirect(w, r, next, http.StatusSeeOther)
 }

@@ -2,7 +2,6 @@ package ui
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -43,7 +42,7 @@ func changeOf(action string, q url.Values) (c *change, err error) {
 	case all && !whole:
 		return nil, failure{http.StatusBadRequest, "Both the whole outbox and a part of it are selected", "Empty the topic, type and destination, or do not select the whole outbox."}
 	}
-	name, off := statusreport.Name(c.scope), q.Get("off") != ""
+	name, off := nameOf(c.scope), q.Get("off") != ""
 	switch action {
 	case outbox.ActionPause:
 		c.Title = "Pause " + name + " until it is resumed"
@@ -109,7 +108,7 @@ func (p *Page) review(ctx context.Context, c *change) (warnings []string, _ erro
 		case one.Scope == c.scope:
 			set = c.action == outbox.ActionResume && one.Paused || c.rate < 0 && one.Rate > 0 || c.span < 0 && one.MaxAge > 0
 		case c.action == outbox.ActionResume && one.Paused && (statusreport.Covers(one.Scope, c.scope) || statusreport.Covers(c.scope, one.Scope)):
-			warnings = append(warnings, statusreport.Name(one.Scope)+" stays paused")
+			warnings = append(warnings, nameOf(one.Scope)+" stays paused")
 		}
 	}
 	if err == nil && !set {
@@ -151,20 +150,7 @@ func (p *Page) confirmChange(w http.ResponseWriter, r *http.Request, q url.Value
 	return nil
 }
 
-// actOnScope carries out a confirmed change.
-func (p *Page) actOnScope(w http.ResponseWriter, r *http.Request, operator *outbox.Operator, c *change) error {
-	err := p.apply(r.Context(), operator, c)
-	p.log.InfoContext(r.Context(), "ui: "+c.action, "who", whoOf(r), "failed", err != nil)
-	switch {
-	case errors.Is(err, outbox.ErrInvalid), errors.Is(err, errNotSet):
-		return err
-	case err != nil:
-		return failure{http.StatusServiceUnavailable, "The action failed", err.Error()}
-	}
-	http.Redirect(w, r, p.path+"controls?done", http.StatusSeeOther)
-	return nil
-}
-
+// apply carries out a confirmed change.
 func (p *Page) apply(ctx context.Context, operator *outbox.Operator, c *change) error {
 	switch c.action {
 	case outbox.ActionPause:

@@ -43,9 +43,7 @@ func advice(place shell.Place, text string) template.HTML {
 }
 
 // plain formats a text of the outbox's users. A command in it is not the page's advice.
-func plain(text string) template.HTML {
-	return template.HTML(template.HTMLEscapeString(visible(text))) //nolint:gosec // the text is escaped
-}
+func plain(text string) template.HTML { return visible(text) }
 
 // Advice formats a text that may suggest commands for the page's outbox.
 func (v view) Advice(text string) template.HTML { return advice(v.Place, text) }

@@ -30,7 +30,12 @@ func controlRows(list []outbox.Control) (rows []controlRow) {
 }
 
 // Name names the scope.
-func (c controlRow) Name() string { return statusreport.Name(c.Scope) }
+func (c controlRow) Name() string { return nameOf(c.Scope) }
+
+// nameOf names a scope. It escapes nothing, because the page has its own marks.
+func nameOf(scope outbox.Scope) string {
+	return statusreport.NameWith(scope, func(s string) string { return `"` + s + `"` })
+}
 
 // Pace formats the rate.
 func (c controlRow) Pace() string { return statusreport.Rate(c.Rate) }
@@ -58,7 +63,6 @@ type controlsData struct {
 	// Pending names the relays that have yet to confirm the last change.
 	Pending  string
 	Warnings []string
-	Done     bool // a change has just been made
 }
 
 // controlsOf prepares c for a template.
@@ -79,8 +83,6 @@ func (p *Page) controls(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	data := p.controlsOf(c)
-	data.Done = r.URL.Query().Has("done")
-	p.render(w, r, http.StatusOK, "controls", "Controls", data)
+	p.render(w, r, http.StatusOK, "controls", "Controls", p.controlsOf(c))
 	return nil
 }

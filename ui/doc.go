@@ -40,11 +40,12 @@
 // an operator can replace the payload of a dead, paused, held or scheduled message. Every action asks for a
 // reason, as do changes to pauses, paces and longest ages. The operator must confirm
 // within [ConfirmWithin]. The confirmed action runs once and is recorded in the
-// audit; see [outbox.Operator].
+// audit; see [outbox.Operator]. It goes on if the operator leaves, and [http.Server.Shutdown] waits for it. Its
+// page shows the progress, and then the result. The program remembers the last 64 results.
 //
 // The page refuses cross-site requests and, to prevent DNS rebinding, requests for unknown
-// hosts. It loads nothing from other sites. Its only script refreshes the overview. Payloads
-// appear on request, truncated, as escaped text or in hexadecimal. Pages are never cached.
+// hosts. It loads nothing from other sites. It works without its scripts, which only refresh it. Payloads
+// appear on request, truncated, as text or in hexadecimal. Pages are never cached.
 package ui
 
 // Where to change what:
@@ -59,10 +60,13 @@ package ui
 //	history.go, outcome.go  the list of published messages, and what a done message is called
 //	controls.go             the list of pauses, paces and longest ages
 //	search.go, query.go     how a request becomes a filter
-//	act.go, pending.go      actions, and their confirmation
+//	form.go                 what a form is filled in with
+//	act.go                  actions, and the question before each
+//	order.go, pending.go    a confirmed action, its progress and its result
 //	notes.go                a confirmation's notes, and the links that go with them
 //	change.go, edit.go      the forms that change a control or a payload
 //	commands.go             the commands that a page suggests
 //	text.go                 how ages, counts and payloads are shown
+//	marks.go                how hidden characters are shown, and read back
 //	shop*.go                the page of many outboxes
 //	pages/, assets/         the templates, and the files that they load

@@ -73,7 +73,7 @@ func TestEdit(t *testing.T) {
 		cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 		c, box := editor(t, cfg, p.old)
 		form := c.review(c.draft(c.link(c.get("/parked/1?payload=1"), "Edit and retry"), p.sent))
-		c.posts("/act/edit", form, http.StatusSeeOther)
+		c.posts("/act/edit", form, http.StatusOK)
 		if got := uitest.Deliver(t, box); !slices.Equal(got, []string{p.want}) {
 			t.Errorf("delivered %.40q, want %.40q", got, p.want)
 		}
@@ -137,7 +137,7 @@ func TestStaleEditChangesNothing(t *testing.T) {
 	first := c.review(draft)
 	second := c.review(draft)
 
-	c.posts("/act/edit", c.review(c.draft(editPath, "amex")), http.StatusSeeOther)
+	c.posts("/act/edit", c.review(c.draft(editPath, "amex")), http.StatusOK)
 	c.sees(c.posts(editPath, draft, http.StatusConflict), "stale</textarea>")
 	c.sees(c.posts("/act/edit", first, http.StatusConflict), "not dead", "stale</textarea>")
 
@@ -171,7 +171,7 @@ func TestEditKeepsStateAndTime(t *testing.T) {
 		text := c.posts(path, c.draft(path, "42"), http.StatusOK)
 		c.sees(text, "Edit 1 message?", "same state and due time", "outbox edit --outbox a --id ")
 		c.misses(text, "requeued", "earlier try")
-		c.posts("/outboxes/a/act/edit", "why=typo&order="+orderField.FindStringSubmatch(text)[1], http.StatusSeeOther)
+		c.posts("/outboxes/a/act/edit", "why=typo&order="+orderField.FindStringSubmatch(text)[1], http.StatusOK)
 		if got := firstIn(t, box, state).Payload; string(got) != "42" {
 			t.Errorf("the %s message has the payload %q, want 42", state, got)
 		}
@@ -196,7 +196,7 @@ func TestEditOfRetryNeedsPause(t *testing.T) {
 	c.sees(c.posts("/act/edit", form, http.StatusConflict), "not dead or paused", "\n42</textarea>")
 
 	c.does("pause", "topic=orders")
-	c.posts("/act/edit", c.review(draft), http.StatusSeeOther)
+	c.posts("/act/edit", c.review(draft), http.StatusOK)
 	if m := firstIn(t, box, outbox.Retry); string(m.Payload) != "42" || m.Attempts != 1 {
 		t.Errorf("the retry has the payload %q and %d attempts, want 42 and 1", m.Payload, m.Attempts)
 	}
@@ -213,7 +213,7 @@ func TestEditOfGoneMessageKeepsText(t *testing.T) {
 func TestEditWarnsOfAnEarlierEdit(t *testing.T) {
 	c, box := editor(t, editing, "7000")
 	c.misses(c.posts(editPath, c.draft(editPath, "700"), http.StatusOK), "earlier edit")
-	c.posts("/act/edit", c.review(c.draft(editPath, "700")), http.StatusSeeOther)
+	c.posts("/act/edit", c.review(c.draft(editPath, "700")), http.StatusOK)
 	uitest.Drain(t, box, uitest.Refuse("no"))
 	c.sees(c.posts(editPath, c.draft(editPath, "70"), http.StatusOK), "1 message that an earlier edit")
 }

@@ -1,6 +1,9 @@
 package ui
 
 import (
+	"html"
+	"html/template"
+	"regexp"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -21,13 +24,18 @@ func (s *site) Selections() (list []*outbox.Selection) {
 	s.pending.mu.Lock()
 	defer s.pending.mu.Unlock()
 	for _, o := range s.pending.orders {
-		list = append(list, o.selection)
+		if o.stage == asked {
+			list = append(list, o.selection)
+		}
 	}
 	return list
 }
 
-// MaxPending is the most orders that a page keeps.
-const MaxPending = maxPending
+// These are the most orders that a page keeps.
+const (
+	MaxPending = maxPending
+	MaxResults = maxResults
+)
 
 // Kept returns the number of kept samples.
 func Kept(p *Page) int { return len(p.samples()) }
@@ -42,11 +50,19 @@ func Keep(p *Page, moments ...time.Time) {
 // Payload formats a payload for the page.
 func Payload(b []byte, show bool) (kind, text string, cut bool) {
 	p := payloadOf(b, show)
-	return p.Kind, p.Text, p.Cut
+	return p.Kind, Shown(p.Text), p.Cut
 }
 
-// Visible formats text for the page.
-var Visible = visible
+// These format text for the page, and read it back.
+var (
+	Exact, Visible, Lines = exact, visible, lines
+	Unmarked              = unmarked
+)
+
+// Shown returns the text that a browser shows.
+func Shown(markup template.HTML) string {
+	return html.UnescapeString(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(string(markup), ""))
+}
 
 // WithoutNumbers returns the key that groups reasons.
 var WithoutNumbers = withoutNumbers

@@ -42,7 +42,7 @@ func TestHeaderSelectsOneTenant(t *testing.T) {
 			text := c.get(path)
 			c.sees(text, "27 messages, and no others", flag)
 			c.sees(c.get(c.link(text, "Cancel")), input)
-			c.posts(root+"act/"+action, "why=test&order="+orderField.FindStringSubmatch(text)[1], http.StatusSeeOther)
+			c.posts(root+"act/"+action, "why=test&order="+orderField.FindStringSubmatch(text)[1], http.StatusOK)
 		}
 		delivers := func(what string) {
 			t.Helper()

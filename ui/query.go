@@ -19,7 +19,7 @@ func queryOf(r *http.Request, known ...string) (url.Values, error) {
 	pairs := slices.DeleteFunc(strings.Split(r.URL.RawQuery, "&"), func(pair string) bool {
 		name, _, _ := strings.Cut(pair, "=")
 		name, _ = url.QueryUnescape(name) // a broken name is unknown
-		return !slices.Contains(known, strings.TrimPrefix(name, escapedPrefix))
+		return !slices.Contains(known, name)
 	})
 	return parseQuery(strings.Join(pairs, "&"), known)
 }
@@ -33,11 +33,8 @@ func parseQuery(query string, known []string) (url.Values, error) {
 	}
 	q := url.Values{}
 	for name, values := range given {
-		name, escaped := strings.CutPrefix(name, escapedPrefix)
 		for _, value := range values {
-			if escaped {
-				value = unescapeLines.Replace(value)
-			}
+			value = unmarked(value)
 			if name == "id" || name == "limit" {
 				value = strings.TrimSpace(value)
 			}
@@ -81,27 +78,16 @@ func valuesOf(name string, values []string) ([]string, error) {
 
 func isText(s string) bool { return utf8.ValidString(s) && !strings.ContainsRune(s, 0) }
 
-// Browsers change the line breaks in an input. So a form escapes such a value, and marks the field's name with this prefix.
-const escapedPrefix = "escaped-"
-
-var (
-	escapeLines   = strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`)
-	unescapeLines = strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\r`, "\r")
-)
-
-// field returns the attributes of an input that a browser sends back unchanged.
-func field(name, value string) template.HTMLAttr {
-	if strings.ContainsAny(value, "\r\n") {
-		name = escapedPrefix + name
-		value = escapeLines.Replace(value)
-	}
-	return template.HTMLAttr(`name="` + name + `" value="` + template.HTMLEscapeString(value) + `"`) //nolint:gosec // the name is a constant, and the value is escaped
-}
-
-// encoded returns q in a form that templates do not escape again.
+// encoded returns the query that [parseQuery] reads as q, in a form that templates do not escape again.
 func encoded(q url.Values) template.URL {
-	query := strings.ReplaceAll(q.Encode(), "+", "%20") // a template would write + as an entity
-	return template.URL(query)                          //nolint:gosec // Encode escapes all special characters
+	safe := make(url.Values, len(q))
+	for name, values := range q {
+		for _, value := range values {
+			safe.Add(name, protected(value))
+		}
+	}
+	query := strings.ReplaceAll(safe.Encode(), "+", "%20") // a template would write + as an entity
+	return template.URL(query)                             //nolint:gosec // Encode escapes all special characters
 }
 
 // unreadable returns the error for a field of a form.

@@ -23,14 +23,14 @@ var templates = parsePages()
 
 func parsePages() map[string]*template.Template {
 	all := make(map[string]*template.Template)
-	layout := template.Must(template.New("layout.html").Funcs(functions).ParseFS(pageFiles, "pages/layout.html"))
+	layout := template.Must(template.New("layout.html").Funcs(functions).ParseFS(pageFiles, "pages/layout.html", "pages/forms.html"))
 	files, err := fs.Glob(pageFiles, "pages/*.html")
 	if err != nil {
 		panic(err) // the pattern is constant and valid
 	}
 	for _, f := range files {
 		name := strings.TrimSuffix(strings.TrimPrefix(f, "pages/"), ".html")
-		if name != "layout" {
+		if name != "layout" && name != "forms" {
 			all[name] = template.Must(template.Must(layout.Clone()).ParseFS(pageFiles, f))
 		}
 	}
@@ -94,6 +94,12 @@ var (
 	errSlow     = fmt.Errorf("no answer from the database within %v", patience)
 )
 
+// errorData is the data of the error page. It repeats the form, so that the operator keeps what they have typed.
+type errorData struct {
+	Advice string
+	Form   form
+}
+
 // fail writes the error page for err.
 func (s *site) fail(w http.ResponseWriter, r *http.Request, err error) {
 	f := failure{http.StatusServiceUnavailable, "The database request failed", ""}
@@ -110,5 +116,9 @@ func (s *site) fail(w http.ResponseWriter, r *http.Request, err error) {
 		s.log.ErrorContext(r.Context(), "ui: request failed", "path", r.URL.Path, "error", err)
 		f.Advice = err.Error()
 	}
-	s.render(w, r, f.status, "error", f.title, f)
+	data := errorData{Advice: f.Advice}
+	if f.status == http.StatusBadRequest || f.status == http.StatusServiceUnavailable && s.name != "" {
+		data.Form = formOf(r)
+	}
+	s.render(w, r, f.status, "error", f.title, data)
 }

@@ -47,6 +47,8 @@ func (s *site) routes(mux *http.ServeMux, below string, pageOf func(*http.Reques
 	at("GET", "audit", (*Page).audit)
 	at("GET", "act/{action}", (*Page).confirm)
 	at("POST", "act/{action}", (*Page).act)
+	at("GET", "act/{action}/{order}", (*Page).showOrder)
+	at("POST", "act/{action}/{order}", (*Page).stop)
 	for name, a := range assets {
 		mux.Handle("GET "+s.path+"assets/"+name, a)
 	}
@@ -57,7 +59,7 @@ func (s *site) routes(mux *http.ServeMux, below string, pageOf func(*http.Reques
 // timeoutOf returns the timeout of a route, or 0 for none.
 func timeoutOf(method, path string) time.Duration {
 	switch {
-	case path == "act/{action}": // an action and its selection use small transactions, and end with the request
+	case path == "act/{action}": // an action and its selection use small transactions
 		return 0
 	case path == "find", path == "history", path == "parked": // a search sets its own
 		return 0

@@ -54,7 +54,7 @@ func searchOf(q url.Values, states []string) (s search, err error) {
 		}
 	}
 	if q.Has("id") {
-		s.IDs, err = idsOf(s.Typed("id"))
+		s.IDs, err = idsOf(strings.Join(q["id"], " "))
 		if err != nil {
 			return s, err
 		}
@@ -132,6 +132,9 @@ func boundOf(field, value string) (age time.Duration, at time.Time, err error) {
 		age, err = durationOf(field, value)
 		return age, at, err
 	}
+	if at, err = timestamp.Parse(value + " UTC"); err == nil { // as the page shows times
+		return 0, at, nil
+	}
 	at, err = timestamp.Parse(value)
 	if err != nil {
 		return 0, at, unreadable(field, "It "+err.Error()+".")
@@ -139,15 +142,13 @@ func boundOf(field, value string) (age time.Duration, at time.Time, err error) {
 	return 0, at, nil
 }
 
-// Typed returns a field as it was given.
-func (s search) Typed(field string) string { return strings.Join(s.fields[field], " ") }
-
-// Limit returns the limit for a form, or "" for none.
-func (s search) Limit() string {
-	if s.limit == 0 {
-		return ""
+// Form returns the form of that name, filled in with the search.
+func (s search) Form(name string) form {
+	values := maps.Clone(s.fields)
+	if s.limit > 0 {
+		values.Set("limit", strconv.Itoa(s.limit))
 	}
-	return strconv.Itoa(s.limit)
+	return form{name, values}
 }
 
 // Has reports whether a state is selected.

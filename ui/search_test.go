@@ -48,8 +48,8 @@ func TestMisleadingQueryIsRefused(t *testing.T) {
 	paths := []string{"/?name=a&name=b", "/?state=ok&state=late"}
 	for _, page := range []string{"parked", "act/requeue", "act/discard", "act/undo", "act/replay"} {
 		for _, query := range []string{
-			"topic=a&topic=b", "key=a&key=b", "type=u", "error=a&error=b", "error=a&escaped-error=b",
-			"topic=a;b", "topic=%zz", "id=,", "emptykey=No", "exact=false", "error=%00", "enqueued-since=0s", "enqueued-since=2030-01-31+15:04:05",
+			"topic=a&topic=b", "key=a&key=b", "type=u", "error=a&error=b", "error=‹U%2B0000›",
+			"topic=a;b", "topic=%zz", "id=,", "emptykey=No", "exact=false", "error=%00", "enqueued-since=0s", "enqueued-since=2030-01-31+15:04:05+CST",
 		} {
 			paths = append(paths, "/outboxes/a/"+page+"?type=t&"+query)
 		}
@@ -112,6 +112,9 @@ func TestListAndButtonsShareTheSearch(t *testing.T) {
 	c.selects("/parked?enqueued-since="+url.QueryEscape(deploy.Format("2006-01-02 15:04:05-07")), 60)
 	at := url.QueryEscape(deploy.Format("2006-01-02 15:04:05-0700"))
 	c.selects("/parked?older="+at, 4)
+	for _, shown := range []string{"", " UTC", "\t"} { // as the page's columns have it
+		c.selects("/parked?older="+url.QueryEscape(deploy.UTC().Format(time.DateTime)+shown), 4)
+	}
 	c.sees(c.get("/act/discard?state=dead&state=shelved"), "leaves out ready messages")
 	c.selects("/parked?id="+old[0].String()+"&id="+old[1].String()+"&id="+ready.String(), 2)
 	c.sees(c.get(c.link(c.get("/parked?key=k&topic=other"), "This key")), "Found 1 message")

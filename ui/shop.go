@@ -28,7 +28,7 @@ type Member struct {
 	// Flags choose the outbox in the commands that the page suggests; see Config.Flags. Default: --outbox with
 	// Name, for a shell whose OUTBOX_CONFIG names a shop file with that outbox.
 	Flags string
-	// Err says why Outbox is nil.
+	// Err says why Outbox is nil. A member with an error also stands for all names that begin with its own and a slash.
 	Err error
 }
 
@@ -114,10 +114,16 @@ func sameTables(a, b *outbox.Outbox) bool {
 
 // pageOf returns the page of the outbox that r names.
 func (s *Shop) pageOf(r *http.Request) (*Page, error) {
-	for _, m := range s.members(r.Context()) {
-		if segment.Replace(m.Name) == r.PathValue("name") {
+	name, members := r.PathValue("name"), s.members(r.Context())
+	for _, m := range members {
+		if segment.Replace(m.Name) == name {
 			page, err := statusreport.Within(r.Context(), patience, func(ctx context.Context) (*Page, error) { return s.open(ctx, m) })
 			return page, m.place().AddressError(err)
+		}
+	}
+	for _, m := range members { // one member stands for all tenants of a database that cannot list them
+		if m.Err != nil && !errors.Is(m.Err, outbox.ErrNotReady) && strings.HasPrefix(name, segment.Replace(m.Name+"/")) {
+			return nil, failure{http.StatusServiceUnavailable, "The database does not answer", m.Err.Error()}
 		}
 	}
 	return nil, failure{http.StatusNotFound, "There is no such outbox", "It may have been renamed or removed."}

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/google/uuid"
@@ -24,6 +23,9 @@ import (
 // functions holds the template functions.
 var functions = template.FuncMap{
 	"visible":  visible,
+	"exact":    exact,
+	"blank":    blankForm,
+	"states":   func() []string { return states },
 	"advice":   advice,
 	"clip":     func(n int, s string) string { return text.Clip(s, n) },
 	"age":      age,
@@ -50,24 +52,6 @@ func failureOf(reason string) string {
 	}
 	return reason
 }
-
-// visible escapes control and format characters, including bidirectional overrides.
-func visible(s string) string {
-	if !strings.ContainsFunc(s, hidden) && utf8.ValidString(s) {
-		return s
-	}
-	var b strings.Builder
-	for _, r := range s {
-		if hidden(r) {
-			fmt.Fprintf(&b, `\u{%x}`, r)
-		} else {
-			b.WriteRune(r)
-		}
-	}
-	return b.String()
-}
-
-func hidden(r rune) bool { return !unicode.IsPrint(r) }
 
 // age formats a duration in at most two units.
 func age(d time.Duration) string {
@@ -139,7 +123,7 @@ type payload struct {
 	Nil   bool
 	Shown bool   // the user asked to see it
 	Kind  string // the format of Text
-	Text  string
+	Text  template.HTML
 	Cut   bool
 }
 
@@ -148,7 +132,8 @@ func payloadOf(b []byte, show bool) payload {
 	if !p.Shown {
 		return p
 	}
-	if len(b) <= maxShown && json.Valid(b) && statusreport.Nesting(b) <= maxNested {
+	isOneLine := !bytes.ContainsAny(b, "\r\n") // other JSON has a layout of its own
+	if isOneLine && len(b) <= maxShown && json.Valid(b) && statusreport.Nesting(b) <= maxNested {
 		var indented bytes.Buffer
 		err := json.Indent(&indented, b, "", "  ")
 		if err == nil && indented.Len() <= 4*maxShown {
@@ -171,23 +156,10 @@ func payloadOf(b []byte, show bool) payload {
 	}
 	// A hex dump is four times as long as its input.
 	p.Cut = p.Cut || len(b) > maxShown/4
-	p.Kind, p.Text = "hexadecimal, because it is not text", hex.Dump(b[:min(len(b), maxShown/4)])
+	p.Kind, p.Text = "hexadecimal, because it is not text", lines(hex.Dump(b[:min(len(b), maxShown/4)]))
 	return p
 }
 
 // maxNested limits the depth of JSON that gets indented. Indentation grows with lines times
 // depth, and 64 KiB can nest ten thousand levels.
 const maxNested = 100
-
-// lines is like visible but keeps line breaks and tabs.
-func lines(s string) string {
-	all := strings.Split(s, "\n")
-	for i, line := range all {
-		cells := strings.Split(strings.TrimSuffix(line, "\r"), "\t")
-		for j := range cells {
-			cells[j] = visible(cells[j])
-		}
-		all[i] = strings.Join(cells, "\t")
-	}
-	return strings.Join(all, "\n")
-}

@@ -38,7 +38,7 @@ type client struct {
 	who  string
 }
 
-// ask sends a request and returns the response. The edit functions may change the request first.
+// ask sends a request, follows a redirect, and returns the response. The edit functions may change the request first.
 func (c client) ask(method, path, body string, edit ...func(*http.Request)) (status int, header http.Header, text string) {
 	c.Helper()
 	r := httptest.NewRequestWithContext(c.Context(), method, "http://127.0.0.1:8464"+path, strings.NewReader(body))
@@ -54,6 +54,9 @@ func (c client) ask(method, path, body string, edit ...func(*http.Request)) (sta
 	}
 	w := httptest.NewRecorder()
 	c.page.ServeHTTP(w, r)
+	if w.Code == http.StatusSeeOther {
+		return c.ask(http.MethodGet, w.Header().Get("Location"), "")
+	}
 	content, err := io.ReadAll(w.Result().Body)
 	if err != nil {
 		c.Fatal(err)
@@ -327,8 +330,8 @@ func TestCrossSite(t *testing.T) {
 	if n := dead(t, box); n != 1 {
 		t.Errorf("%d messages are dead after the refused requests, want 1", n)
 	}
-	if status, _, _ := c.confirm("discard", order, "why"); status != http.StatusSeeOther || dead(t, box) != 0 {
-		t.Errorf("confirming with the page's own form: status %d, want 303 and the message discarded", status)
+	if status, _, _ := c.confirm("discard", order, "why"); status != http.StatusOK || dead(t, box) != 0 {
+		t.Errorf("confirming with the page's own form: status %d, want 200 and the message discarded", status)
 	}
 }
 
@@ -381,13 +384,12 @@ func TestConfirm(t *testing.T) {
 	// A message that dies after the count is not included.
 	uitest.Put(t, box, message("d"))
 	uitest.Drain(t, box, uitest.Refuse("no"))
-	status, h, _ := c.confirm("requeue", order, "the queue is there <now>")
-	if status != http.StatusSeeOther || h.Get("Location") != "/audit?done" || dead(t, box) != 1 {
-		t.Errorf("the confirmation returned status %d and Location %q, and %d messages are dead; want 303, /audit?done and 1", status, h.Get("Location"), dead(t, box))
-	}
-	c.sees(c.get("/audit?done"), "the queue is there &lt;now&gt;", `role="status"`)
-	if status, _, _ := c.confirm("requeue", order, "again"); status != http.StatusConflict {
-		t.Errorf("a second confirmation returned status %d, want 409", status)
+	for _, why := range []string{"the queue is there <now>", "again", ""} { // each further click gets the same result
+		status, _, text = c.confirm("requeue", order, why)
+		if status != http.StatusOK || dead(t, box) != 1 {
+			t.Errorf("the confirmation returned status %d, and %d messages are dead; want 200 and 1", status, dead(t, box))
+		}
+		c.sees(text, "Done: requeued 3 messages", "the queue is there &lt;now&gt;")
 	}
 	order, _ = c.order("discard", "all=1")
 	ui.Expire(page)
@@ -414,8 +416,8 @@ func TestDiscardOne(t *testing.T) {
 	uitest.Drain(t, box, uitest.Refuse("no"))
 	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
 	order, _ := c.order("discard", "id="+ids[0].String())
-	if status, _, _ := c.confirm("discard", order, "a test order"); status != http.StatusSeeOther {
-		t.Errorf("the discard returned status %d, want a redirect", status)
+	if status, _, _ := c.confirm("discard", order, "a test order"); status != http.StatusOK {
+		t.Errorf("the discard returned status %d, want 200", status)
 	}
 	left, err := box.Parked(t.Context(), outbox.Filter{}, 0, 9)
 	if err != nil || len(left) != 1 || left[0].ID != ids[1] {
@@ -473,20 +475,18 @@ func TestHostileText(t *testing.T) {
 	for _, path := range []string{"/", "/parked", "/parked?" + query, one, one + "?payload=1", "/audit", "/find?key=" + url.QueryEscape(attack+turned), "/act/requeue?" + query, "/act/discard?" + query} {
 		text := c.get(path)
 		for _, bad := range []string{"<script>alert", "<img src=x", "\u202e", "\x1b", "</pre></textarea>{{"} {
-			// The search field shows the text as it was typed.
-			typed := (strings.HasPrefix(path, "/parked?") || strings.HasPrefix(path, "/find?")) && (bad == "\u202e" || bad == "\x1b")
-			if strings.Contains(text, bad) && !typed {
+			if strings.Contains(text, bad) {
 				t.Errorf("%s contains the unescaped text %q:\n%s", path, bad, text)
 			}
 		}
 		if path != "/" && !strings.Contains(text, "&lt;script&gt;alert(1)") {
 			t.Errorf("%s does not show the escaped text", path)
 		}
-		if scripts := strings.Count(text, "<script"); scripts > 1 || scripts == 1 && path != "/" {
-			t.Errorf("%s has %d scripts, want at most one on the overview and none elsewhere", path, scripts)
+		if scripts := strings.Count(text, "<script"); scripts != strings.Count(text, `<script src="/assets/`) {
+			t.Errorf("%s has %d scripts, and not all are the page's own", path, scripts)
 		}
 	}
-	c.sees(c.get(one), `\u{202e}gnp.exe\u{1b}[31m`)
+	c.sees(c.get(one), `<span class="mark">‹U+202E›</span>gnp.exe<span class="mark">‹U+001B›</span>[31m`)
 }
 
 // A payload is hidden until requested, and then shown in a suitable format and truncated.
@@ -507,8 +507,9 @@ func TestPayload(t *testing.T) {
 		cut        bool
 	}{
 		"JSON":      {`{"a":[1,2.50]}`, "JSON, indented for reading", "{\n  \"a\": [\n    1,\n    2.50\n  ]\n}", false},
-		"Text":      {"a\tb\r\nc\x00d"[:6], "text", "a\tb\nc", false},
-		"Control":   {"a\x07\u2066b", "text", `a\u{7}\u{2066}b`, false},
+		"Text":      {"a\tb\r\nc\x00d"[:6], "text", "a\tb‹CR›\nc", false},
+		"Lines":     {"\n{\"a\":1}\r", "text", "\n{\"a\":1}‹CR›", false},
+		"Control":   {"a\x07\u2066b", "text", "a‹U+0007›‹U+2066›b", false},
 		"NUL":       {"a\x00", "hexadecimal, because it is not text", "00000000  61 00                                             |a.|\n", false},
 		"Bytes":     {"\xff\xfe", "hexadecimal, because it is not text", "00000000  ff fe                                             |..|\n", false},
 		"Large":     {"x" + large, "text", "x" + large[:64<<10-2], true},
@@ -594,7 +595,8 @@ func TestPages(t *testing.T) {
 	if status, _, _ := c.ask(http.MethodGet, "/parked", ""); status != http.StatusNotFound {
 		t.Errorf("a request outside the page's path got status %d, want 404", status)
 	}
-	c.sees(c.get("/deep/down/parked"), ">60</a>")
+	c.sees(c.get("/deep/down/parked"), ">60</a>", `"total">60<`)
+	c.sees(c.get("/deep/down/parked?key=k1"), `"total">1<`)
 }
 
 // A search for an id that is not parked shows its state.
@@ -787,8 +789,8 @@ func replayAsCounted(t *testing.T, age time.Duration) bool {
 		t.Fatalf("the confirmation page does not count 1 message:\n%s", text)
 	}
 	aged(2)
-	if status, _, text := c.confirm("replay", order, "a consumer lost them"); status != http.StatusSeeOther {
-		t.Fatalf("the replay returned status %d, want a redirect: %s", status, text)
+	if status, _, text := c.confirm("replay", order, "a consumer lost them"); status != http.StatusOK {
+		t.Fatalf("the replay returned status %d, want 200: %s", status, text)
 	}
 	var replayed []string
 	uitest.Drain(t, box, uitest.Answers(func(m relay.Message) error {

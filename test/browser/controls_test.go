@@ -30,7 +30,7 @@ func TestBrowserPause(t *testing.T) {
 		b.do(chromedp.KeyEvent("an incident"))
 		b.tabTo(title)
 		b.do(chromedp.KeyEvent(kb.Enter))
-		b.await("location.search == '?done'")
+		b.reads("Done. Relays follow")
 		got, err := box.Controls(t.Context())
 		if err != nil || !slices.EqualFunc(got, want, func(a, b outbox.Control) bool { return a.Scope == b.Scope && a.Paused == b.Paused && a.Rate == b.Rate }) {
 			t.Fatalf("the controls are %+v (%v), want %+v", got, err, want)
@@ -46,6 +46,7 @@ func TestBrowserPause(t *testing.T) {
 	}
 	b.do(chromedp.SendKeys(".controls [name=rate]", "100/m"+kb.Enter))
 	confirm(`Resume topic "orders" at 100/m`, outbox.Control{Scope: orders, Rate: 100.0 / 60})
+	b.press("Controls")
 	b.tabTo("Lift")
 	b.do(chromedp.KeyEvent(kb.Enter))
 	confirm(`Lift the pace of topic "orders"`)

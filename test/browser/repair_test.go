@@ -34,7 +34,7 @@ func (b *browser) confirm(title string) {
 	b.checkAccessible(title)
 	b.do(chromedp.KeyEvent("an incident"))
 	b.press(title)
-	b.await("document.title.startsWith('Audit')")
+	b.reads("Done: ")
 }
 
 // An edit changes only what the operator types.
@@ -58,7 +58,7 @@ func TestBrowserEdit(t *testing.T) {
 		b.do(chromedp.Evaluate("document.activeElement.setSelectionRange(999, 999)", nil), chromedp.KeyEvent("x"+kb.Enter+"y"))
 		b.press("Review")
 		b.confirm("Edit and retry 1 message")
-		b.checkAccessible("the audit")
+		b.checkAccessible("the result")
 		if got := uitest.Deliver(t, box); !slices.Equal(got, []string{payload + added}) {
 			t.Errorf("delivered %q, want %q", got, payload+added)
 		}

@@ -112,11 +112,14 @@ func Relays(owners []string) string {
 }
 
 // Name names a scope in a sentence, for example as `topic "orders"`.
-func Name(s outbox.Scope) string {
+func Name(s outbox.Scope) string { return NameWith(s, strconv.Quote) }
+
+// NameWith is like [Name], with another way to quote.
+func NameWith(s outbox.Scope, quote func(string) string) string {
 	var parts []string
 	for _, f := range [][2]string{{"topic", s.Topic}, {"type", s.Type}, {"destination", s.Destination}} {
 		if f[1] != "" {
-			parts = append(parts, f[0]+" "+strconv.Quote(f[1]))
+			parts = append(parts, f[0]+" "+quote(f[1]))
 		}
 	}
 	if parts == nil {

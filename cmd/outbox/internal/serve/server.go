@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/helpers/detach"
 )
 
 // checkAddress refuses a flag's value that is not host:port.
@@ -49,7 +50,7 @@ type webServer struct {
 func newWebServer(ctx context.Context, handler http.Handler) *webServer {
 	requests, interrupt := context.WithCancel(context.WithoutCancel(ctx))
 	return &webServer{&http.Server{
-		BaseContext: func(net.Listener) context.Context { return requests },
+		BaseContext: func(net.Listener) context.Context { return detach.Limit(requests) },
 		Handler:     withBody(handler), ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 	}, interrupt}
 }
