@@ -69,6 +69,9 @@ type Report struct {
 	Server string `json:"server"`
 	// Warnings are the engine's findings about the server's settings, each with its remedy.
 	Warnings []string `json:"warnings,omitempty"`
+	// Durability lists the server's settings that decide whether a commit survives a crash, as NAME=VALUE.
+	// The value is "unknown" if the user may not read it.
+	Durability []string `json:"durability,omitempty"`
 	// MovesTo names the server of Target.MoveTo, if a Move scenario was selected and that server answered.
 	MovesTo string `json:"moves_to,omitempty"`
 	// Program describes what ran the check: this module's version, the Go version and the system.
@@ -144,6 +147,7 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 		return report, fmt.Errorf("conformance: %w", err)
 	}
 	report.Chosen, report.MovesTo = len(chosen.Scenarios), movesTo(ctx, target, chosen.Scenarios)
+	report.Durability = durability(ctx, &target)
 	if opts.OnWarning != nil {
 		for _, warning := range report.Warnings {
 			opts.OnWarning(warning)

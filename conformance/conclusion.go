@@ -9,7 +9,7 @@ import (
 
 // Conclusion says in one sentence whether the run supports a port to the server, and what to do first.
 func (r Report) Conclusion() string {
-	return cmp.Or(r.objection(), r.approval("Every guarantee that applies"))
+	return cmp.Or(r.objection(), r.approval("Every guarantee that applies", r.judgedAs(heldInPart, notTried)))
 }
 
 // objection says why the run supports no approval. It returns "" for a whole run in which nothing failed.
@@ -31,8 +31,8 @@ func (r Report) objection() string {
 	return ""
 }
 
-// approval concludes a run without an objection. all names what has held if there is no gap.
-func (r Report) approval(all string) string {
+// approval concludes a run without an objection. open quotes the guarantees with a gap, and all names what has held if there is none.
+func (r Report) approval(all string, open []string) string {
 	var loads, warnings string
 	if r.Short {
 		loads = " under small loads"
@@ -40,11 +40,10 @@ func (r Report) approval(all string) string {
 	if len(r.Warnings) > 0 {
 		warnings = "the warnings and "
 	}
-	whole, open := len(r.judgedAs(held)), r.judgedAs(heldInPart, notTried)
 	switch {
 	case len(open) > 0:
 		return fmt.Sprintf("Nothing failed, and %d of the %d guarantees that apply held%s: approve this database once you have resolved or accepted %sthe gaps in %s.",
-			whole, whole+len(open), loads, warnings, some(open))
+			len(r.judgedAs(held)), len(r.judgedAs(held, heldInPart, notTried)), loads, warnings, some(open))
 	case len(r.Warnings) > 0:
 		return fmt.Sprintf("%s held%s: approve this database once you have resolved or accepted the warnings.", all, loads)
 	}

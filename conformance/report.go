@@ -100,6 +100,9 @@ func (r Report) writeSettings(b *strings.Builder) {
 	} {
 		fmt.Fprintf(b, "- %s: %s\n", line[0], cell(line[1]))
 	}
+	if len(r.Durability) > 0 {
+		fmt.Fprintf(b, "- Durability: %s\n", cell(strings.Join(r.Durability, ", ")))
+	}
 	if r.MovesTo != "" {
 		fmt.Fprintf(b, "- Moves to: %s\n", cell(r.MovesTo))
 	}

@@ -35,6 +35,7 @@ func Run(t *testing.T, target Target) {
 		t.Fatal(err)
 	}
 	t.Logf("%s, seed %d", name, target.Seed)
+	t.Log("durability:", strings.Join(durability(t.Context(), &target), ", "))
 	for _, warning := range warnings {
 		t.Log("warning:", warning)
 	}

@@ -2,12 +2,13 @@ package conformance
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// A Summary is a [Report] as the command outbox conformance shows it to people. It counts as a gap only what the
-// command's user could have tried. So a guarantee may be "held" without a fault that takes Go code, such as a crash,
-// and its reason then names that fault. A move without Target.MoveTo is "not asked for".
+// A Summary is a [Report] as the command outbox conformance shows it to people. Its verdicts have the report's
+// outcomes, but their reasons set apart what the command's user could not have tried, such as a crash. The conclusion
+// approves a database in spite of that, and of a move without Target.MoveTo.
 type Summary struct {
 	Verdicts []Verdict
 	// Conclusion is like [Report.Conclusion]. After a whole run without failures, a second line lists what was not tried.
@@ -20,20 +21,25 @@ type Summary struct {
 // that take Go code, and says where to try them. It may be empty.
 func Summarize(target Target, r Report, elsewhere string) Summary {
 	results := target.withInapplicable(r.Results)
-	r.Verdicts = nil
-	for _, g := range guarantees {
-		r.Verdicts = append(r.Verdicts, g.judgeForCommand(results, r.toRunAll()))
+	r.Verdicts = verdicts(results, r.toRunAll()...)
+	var open []string
+	for i, g := range guarantees {
+		reason, hasGap := g.judgeForCommand(results, r.toRunAll())
+		r.Verdicts[i].Reason = reason
+		if hasGap {
+			open = append(open, strconv.Quote(g.title))
+		}
 	}
 	conclusion := r.objection()
 	if conclusion == "" {
-		conclusion = r.approval("Everything that this command may try on this server")
+		conclusion = r.approval("Everything that this command may try on this server", open)
 		conclusion = strings.TrimSpace(conclusion + "\n" + limitsOf(results).line(elsewhere))
 	}
 	return Summary{r.Verdicts, conclusion, r.markdown(conclusion)}
 }
 
-// judgeForCommand is like [guarantee.judge], but the command's limits leave no gap.
-func (g guarantee) judgeForCommand(results []Result, toRunAll []string) Verdict {
+// judgeForCommand returns the reason of a verdict, and reports whether there is a gap that the command's user can close.
+func (g guarantee) judgeForCommand(results []Result, toRunAll []string) (reason string, hasGap bool) {
 	results = slices.DeleteFunc(slices.Clone(results), func(r Result) bool { return !g.covers(r.Name) })
 	l := limitsOf(results)
 	for i, r := range results {
@@ -42,11 +48,11 @@ func (g guarantee) judgeForCommand(results []Result, toRunAll []string) Verdict 
 	v := g.judge(results, toRunAll...)
 	switch beyond := slices.Concat(l.faults, l.untestable); {
 	case l.move && v.Outcome == notTried:
-		v.Outcome, v.Reason = "not asked for", "to test a move, add --move-to DSN"
+		return "to test a move, add --move-to DSN", false
 	case len(beyond) > 0:
 		v.Reason += ". Beyond this command: " + strings.Join(beyond, ", ")
 	}
-	return v
+	return v.Reason, v.Outcome == heldInPart || v.Outcome == notTried
 }
 
 // excused is the status of a scenario that a limit has prevented. It is no gap, and has not passed.

@@ -84,15 +84,21 @@ func TestCommandApproves(t *testing.T) {
 	}
 }
 
-// A verdict that held names each fault that was not tried, and asks for no Go code.
+// A verdict has the outcome of the report. It names each fault that was not tried, and asks for no Go code.
 func TestCommandCallsNothingUntriedHeld(t *testing.T) {
 	target := commandTarget(t, demotable)
-	r := Summarize(target, cleanRun(target, nil), "")
+	report := cleanRun(target, nil)
+	r := Summarize(target, report, "")
+	for i, v := range report.Verdicts {
+		if r.Verdicts[i].Outcome != v.Outcome || !strings.Contains(r.Markdown, "| "+v.Guarantee+" | **"+v.Outcome+"** |") {
+			t.Errorf("the summary has %q and\n%s\nwant the outcome of %q", r.Verdicts[i], r.Markdown, v)
+		}
+	}
 	for title, want := range map[string]string{
 		"At least once": ". Beyond this command: a demotion to read-only, a restart, a crash, a restore",
-		"Stable":        "held: passed 4 of 5. Beyond this command: a change of time zone",
-		"all faults":    "held: passed 1 of 1. Beyond this command: a restart, a crash",
-		"a move":        "not asked for: to test a move, add --move-to DSN",
+		"Stable":        "held in part: passed 4 of 5. Beyond this command: a change of time zone",
+		"all faults":    "held in part: passed 1 of 1. Beyond this command: a restart, a crash",
+		"a move":        "not tried: to test a move, add --move-to DSN",
 	} {
 		if got := verdictOn(r, title); !strings.HasSuffix(got, want) {
 			t.Errorf("%s: got %q, want it to end with %q", title, got, want)

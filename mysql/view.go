@@ -34,7 +34,7 @@ func (s *store) ViewDone(ctx context.Context, db dialect.DB, limit int) ([]diale
 
 const viewReasonsSQL = `
 -- Lists the newest parked rows.
-SELECT state, topic, COALESCE(reason, '')
+SELECT state, topic, type, COALESCE(reason, '')
 FROM {parked} FORCE INDEX (PRIMARY)
 ORDER BY pos DESC
 LIMIT ?`

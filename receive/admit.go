@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/helpers/text"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 )
 
@@ -102,6 +103,7 @@ func (c *Config) keepDead(m outbox.Message, why error) []message {
 	reason := fitValue(text.Clip(why.Error(), 400))
 	content := m.Payload
 	headers := fitHeaders(m.Headers)
+	delete(headers, frozen.ReplacedHeader)                           // only this receiver may say that
 	headers[frozen.ReasonHeader] = reason + strings.Repeat(" ", 100) // the spaces leave room for a part's number
 	if !headersFit(headers) {
 		encoded, _ := json.Marshal(fitHeaders(m.Headers)) //nolint:errchkjson // strings always encode
@@ -116,15 +118,12 @@ func (c *Config) keepDead(m outbox.Message, why error) []message {
 	parts := make([]message, len(chunks))
 	for i, chunk := range chunks {
 		part := outbox.Message{
-			ID: m.ID, Topic: fit(cmp.Or(m.Topic, c.Name), maxName), Key: m.Key, EmptyKey: m.EmptyKey,
+			ID: selection.PartID(m.ID, i), Topic: fit(cmp.Or(m.Topic, c.Name), maxName), Key: m.Key, EmptyKey: m.EmptyKey,
 			Type: frozen.UndecodableType, ContentType: "application/octet-stream", Payload: chunk, Headers: fitHeaders(headers),
 		}
 		part.Headers[frozen.ReasonHeader] = reason
 		if len(chunks) > 1 {
-			part.Headers[frozen.ReasonHeader] += fmt.Sprintf(" (part %d of %d)", i+1, len(chunks))
-		}
-		if i > 0 {
-			part.ID = uuid.NewSHA1(m.ID, fmt.Append(nil, i))
+			part.Headers[frozen.ReasonHeader] += frozen.PartSuffix(i, len(chunks))
 		}
 		parts[i].Message = part
 	}

@@ -5,8 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -119,5 +123,97 @@ func TestEditedMessageIsDecodedAgain(t *testing.T) {
 	got := f.requeue(receive.Config{}).drain()
 	if len(got) != 1 || string(got[0].Payload) != "1" || got[0].Headers[outbox.HeaderEdited] != "1" {
 		t.Errorf("got %+v, want the event with the mark of one edit", got)
+	}
+}
+
+func TestReplacedMessageStaysDiscarded(t *testing.T) {
+	for name, body := range map[string][]byte{"a payload": []byte("1"), "an empty one": {}, "none": nil} {
+		t.Run(name, func(t *testing.T) {
+			ctx := t.Context()
+			f := start(t, receive.Config{})
+			f.store(receive.Delivery{ID: "1", Topic: "t", Body: body})
+			f.wantSteps(0)
+			old := f.dead()[0].ID
+			f = f.requeue(receive.Config{IDHeader: "id"}) // it is undecodable again
+			f.wantSteps(0)
+			f = f.requeue(receive.Config{Plain: true})
+			got := f.drain()
+			trail, err := statusreport.Follow(ctx, f.o, old)
+			f.must(err)
+			if len(got) != 1 || len(trail) != 3 || trail[2].ID != got[0].ID || trail[2].State != outbox.Published || got[0].Headers["outbox-replaced-by"] != "" {
+				t.Fatalf("the old id leads to %+v, want two replacements that end with %+v", trail, got)
+			}
+			for _, filter := range []outbox.Filter{{IDs: []uuid.UUID{old, trail[1].ID}}, {States: []string{outbox.Discarded}}} {
+				undo, err := f.o.SelectUndo(ctx, filter, outbox.UndoOptions{Reorder: true})
+				f.must(err)
+				f.must(undo.Close())
+				replayed, err := f.o.Replay(ctx, filter, 0)
+				f.must(err)
+				copied, err := f.o.ReplayWith(ctx, filter, outbox.ReplayOptions{NewIDs: true})
+				f.must(err)
+				if undo.Len()+replayed+copied > 0 {
+					t.Errorf("%v: an undo takes %d, a replay %d and one with new ids %d, want none", filter, undo.Len(), replayed, copied)
+				}
+			}
+		})
+	}
+}
+
+// A stored message may have been replaced without the mark.
+func TestUndoDecodesAgain(t *testing.T) {
+	f := start(t, receive.Config{})
+	f.store(receive.Delivery{ID: "1", Topic: "t", Body: []byte("1")})
+	f.wantSteps(0)
+	f = f.requeue(receive.Config{Plain: true})
+	f.wantSteps(1)
+	f.exec(`UPDATE outbox_done SET headers = json_remove(headers, '$."outbox-replaced-by"')`)
+	f.stop()
+	if n, err := f.o.Replay(t.Context(), outbox.Filter{States: []string{outbox.Discarded}}, 0); n != 1 {
+		t.Fatalf("replayed %d messages, %v, want 1", n, err)
+	}
+	uitest.Drain(t, f.o, uitest.Refuse("it must not be published"))
+	if dead := f.dead(); len(dead) > 0 {
+		t.Fatalf("got the dead letters %+v, want none", dead)
+	}
+	f.requeue(receive.Config{Plain: true}).wantSteps(0)
+}
+
+func TestSenderCannotMarkAMessageAsReplaced(t *testing.T) {
+	f := start(t, receive.Config{})
+	f.store(receive.Delivery{ID: "1", Topic: "t", Headers: pairs("outbox-replaced-by", uuid.NewString())})
+	f.wantSteps(0)
+	_, err := f.o.Discard(t.Context(), outbox.Filter{All: true}, 0)
+	f.must(err)
+	if _, n, err := f.o.FindDiscarded(t.Context(), outbox.Filter{}, 0); n != 1 {
+		t.Errorf("%d discarded messages can return, %v, want 1", n, err)
+	}
+}
+
+func TestOversizedMessageIsDiscardedWhole(t *testing.T) {
+	const parts = 3
+	for _, key := range []string{"", "k"} {
+		ctx := t.Context()
+		f := start(t, receive.Config{Plain: true, MaxPayload: 1000})
+		for i := range parts + 1 {
+			f.store(receive.Delivery{ID: fmt.Sprint(i), Topic: fmt.Sprint(i), Key: strings.Repeat(key, i+1), Body: make([]byte, 2500)})
+		}
+		f.wantSteps(0)
+		requeue, err := f.o.SelectRequeue(ctx, outbox.Filter{All: true}, 0)
+		f.must(err)
+		f.must(requeue.Close())
+		if notes := fmt.Sprint(requeue.Notes()); requeue.Len() > 0 || !strings.Contains(notes, "send it again") {
+			t.Errorf("a requeue takes %d messages with the notes %s, want none, and advice", requeue.Len(), notes)
+		}
+		for i := range parts + 1 {
+			filter := outbox.Filter{Topic: fmt.Sprint(i)}
+			list, err := f.o.Parked(ctx, filter, 0, 9)
+			f.must(err)
+			if i < parts { // the last message is selected by its topic
+				filter = outbox.Filter{IDs: []uuid.UUID{list[i].ID}, States: []string{list[i].State}}
+			}
+			if n, err := f.o.Discard(ctx, filter, 1); n != parts || len(list) != parts {
+				t.Errorf("key %q: discard %v took %d of %d parts, %v, want %d", key, filter, n, len(list), err, parts)
+			}
+		}
 	}
 }

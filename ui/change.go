@@ -85,7 +85,7 @@ func changeOf(action string, q url.Values) (c *change, err error) {
 func (c *change) setRate(text string) (err error) {
 	c.rate, err = statusreport.ParseRate(strings.ReplaceAll(text, " ", ""))
 	if err != nil {
-		return unreadable("rate", "Give a number of messages above 0, for example 50/s, 100/m or 1000/h. To send nothing, pause.")
+		return unreadable("rate", "Give a number of messages above 0, from one a day to a million a second, for example 50/s, 100/m or 1000/h. To send nothing, pause.")
 	}
 	c.flags = " --rate " + statusreport.Rate(c.rate)
 	return nil

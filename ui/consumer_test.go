@@ -35,7 +35,7 @@ func TestFullConsumer(t *testing.T) {
 	box := uitest.NewBox(t, 2)
 	uitest.Overfill(t, box)
 	c := client{t, uitest.NewPage(t, box, ui.Config{}), ""}
-	c.awaits("/", "Full: the backlog is at its limit", "See why", ">Instances<")
+	c.awaits("/", "Full: the backlog is at its limit", "works on it; start", "See why", ">Instances<")
 	c.sees(c.get("/parked?state=retry"), "the bank is down")
 }
 

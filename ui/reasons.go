@@ -22,8 +22,8 @@ const (
 
 // reasonRow counts the messages whose reasons differ only in numbers.
 type reasonRow struct {
-	Count                int
-	State, Topic, Reason string
+	Count                      int
+	State, Topic, Type, Reason string
 	// Query selects the row's messages. It is empty if no search selects only these.
 	Query template.URL
 }
@@ -67,7 +67,7 @@ func (s reasonSample) rows(states []string) []reasonRow {
 
 // query returns a search that selects the messages of row and no others, if there is one.
 func (s reasonSample) query(row reasonRow) template.URL {
-	if row.Topic == "" || !isText(row.Topic) || !isText(row.Reason) {
+	if row.Topic == "" || !isText(row.Topic) || !isText(row.Type) || !isText(row.Reason) {
 		return ""
 	}
 	states := []string{row.State}
@@ -77,13 +77,16 @@ func (s reasonSample) query(row reasonRow) template.URL {
 	selectsRow := func(matches func(reason string) bool) bool {
 		n := 0
 		for _, a := range s.All {
-			if a.Topic == row.Topic && slices.Contains(states, a.State) && matches(a.Reason) {
+			if a.Topic == row.Topic && (row.Type == "" || a.Type == row.Type) && slices.Contains(states, a.State) && matches(a.Reason) {
 				n++
 			}
 		}
 		return n == row.Count
 	}
 	q := url.Values{"state": states, "topic": {row.Topic}}
+	if row.Type != "" {
+		q.Set("type", row.Type)
+	}
 	if selectsRow(func(reason string) bool { return reason == row.Reason }) {
 		q.Set("error", row.Reason)
 		q.Set("exact", "1")
@@ -112,12 +115,12 @@ func reasons(all []dialect.ParkedReason) []reasonRow {
 		if a.Reason == "" {
 			continue
 		}
-		kind := dialect.ParkedReason{State: a.State, Topic: a.Topic, Reason: withoutNumbers(a.Reason)}
+		kind := dialect.ParkedReason{State: a.State, Topic: a.Topic, Type: a.Type, Reason: withoutNumbers(a.Reason)}
 		at, ok := byKind[kind]
 		if !ok {
 			at = len(rows)
 			byKind[kind] = at
-			rows = append(rows, reasonRow{State: a.State, Topic: a.Topic, Reason: a.Reason})
+			rows = append(rows, reasonRow{State: a.State, Topic: a.Topic, Type: a.Type, Reason: a.Reason})
 		}
 		rows[at].Count++
 	}

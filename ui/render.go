@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
@@ -49,6 +50,8 @@ type view struct {
 	Acts   bool
 	Place  shell.Place
 	Data   any
+	// HeaderHint names a header that nearly matched a search without results.
+	HeaderHint string
 }
 
 // Asset returns the URL of an asset.
@@ -67,6 +70,7 @@ func (s *site) render(w http.ResponseWriter, r *http.Request, status int, page, 
 	v := view{
 		Title: title, Page: page, Root: s.path, Shop: s.shop, Name: s.name, Engine: s.engine,
 		Who: whoOf(r), Acts: s.auth.on(), Place: s.place, Data: data,
+		HeaderHint: selection.HeaderHint(r.Context()),
 	}
 	var b bytes.Buffer
 	if err := templates[page].ExecuteTemplate(&b, "layout.html", v); err != nil {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // ServeHTTP answers requests for the page's path and below it.
@@ -23,7 +25,7 @@ func (s *site) routes(mux *http.ServeMux, below string, pageOf func(*http.Reques
 				s.fail(w, r, err)
 				return
 			}
-			ctx := r.Context()
+			ctx := selection.WatchHeaders(r.Context())
 			if timeout := timeoutOf(method, path); timeout > 0 {
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, timeout, errSlow)

@@ -119,6 +119,9 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 		minor := func(a dialect.ParkedReason) bool {
 			return a.State == outbox.Shelved || r.Dead > 0 && a.State != outbox.Dead || !frozen.ShowsFailure(a.Reason)
 		}
+		for i := range newest.All {
+			newest.All[i].Type = "" // a reason that several types share counts once
+		}
 		rows := reasons(slices.DeleteFunc(newest.All, minor))
 		if len(rows) > 0 {
 			r.Reason = rows[0].Reason

@@ -35,6 +35,7 @@ var functions = template.FuncMap{
 	"id":       func(id [16]byte) string { return uuid.UUID(id).String() },
 	"plural":   plural,
 	"erased":   outbox.IsErased,
+	"final":    isFinal,
 	"failure":  failureOf,
 	"scoped":   func(action string) bool { return actions[action].scoped },
 	"row":      buttonRowOf,

@@ -51,11 +51,14 @@ func TestConformanceReports(t *testing.T) {
 	}
 	text := cmdtest.ReadFile(t, markdown)
 	for _, v := range report.Verdicts {
-		if v.Guarantee != "2. At least once" {
-			shows(t, out, v.String()+"\n")
-		}
+		shows(t, out, conformance.Verdict{Guarantee: v.Guarantee, Outcome: v.Outcome}.String())
+		shows(t, text, "| "+v.Guarantee+" | **"+v.Outcome+"** |")
 	}
-	// Only the JSON counts the restore as a gap.
+	const durable = "journal_mode=wal, synchronous=2"
+	shows(t, strings.Join(report.Durability, ", "), durable)
+	shows(t, out, "\ndurability: "+durable+"\n")
+	shows(t, text, "- Durability: "+durable+"\n")
+	// The command asks for no Go code.
 	shows(t, out, "  it dumps and restores the tables\n")
 	for _, shown := range []string{out, text} {
 		shows(t, shown, ". Beyond this command: a restore")
@@ -71,17 +74,14 @@ func TestConformanceReports(t *testing.T) {
 	}
 }
 
-// A move that nobody has asked for is a gap only in the JSON.
+// A move that nobody has asked for is not tried.
 func TestConformanceWithoutAMove(t *testing.T) {
 	asJSON := filepath.Join(t.TempDir(), "report.json")
 	s := cmdtest.New(t)
 	r := s.Run(nil, "conformance", "--json", "--scenario", "^Move/")
-	shows(t, s.Run(nil, "conformance", "--scenario", "^Move/", "--report", asJSON).Out, "not asked for   to test a move, add --move-to DSN\n")
+	shows(t, s.Run(nil, "conformance", "--scenario", "^Move/", "--report", asJSON).Out, "not tried       to test a move, add --move-to DSN\n")
 	for _, text := range []string{r.Out, cmdtest.ReadFile(t, asJSON)} {
 		shows(t, text, "without a second database to move to. To close the gap: add --move-to DSN (in Go, Target.MoveTo)")
-		if strings.Contains(text, "not asked for") {
-			t.Errorf("the JSON is\n%s\nwant the outcome of a Go caller", text)
-		}
 	}
 }
 

@@ -39,7 +39,7 @@ func TestReplayInterrupted(t *testing.T) {
 	ready := s.Status("ready")
 	places := resumeAt.FindAllStringSubmatch(r.Err, -1)
 	if r.Code != cli.ExitSignal+int(syscall.SIGINT) || ready == 60 || len(places) != 2 ||
-		!strings.Contains(r.Err, fmt.Sprintf("\n%d messages replayed before; continue with", ready)) {
+		!strings.Contains(r.Err, fmt.Sprintf("\nat least %d messages replayed before; continue with", ready)) {
 		t.Fatalf("the interrupted replay made %d messages ready, but does not report that count and how to resume: %v", ready, r)
 	}
 	s.Deliver() // these messages are now done again

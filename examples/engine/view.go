@@ -33,12 +33,12 @@ func (s *store) ViewDone(ctx context.Context, db dialect.DB, limit int) ([]diale
 	}, s.expand(viewDoneSQL), limit)
 }
 
-const viewReasonsSQL = "SELECT state, topic, ifnull(reason, '') FROM {parked} ORDER BY pos DESC LIMIT ?1"
+const viewReasonsSQL = "SELECT state, topic, type, ifnull(reason, '') FROM {parked} ORDER BY pos DESC LIMIT ?1"
 
 // ViewReasons implements [dialect.Viewer].
 func (s *store) ViewReasons(ctx context.Context, db dialect.DB, limit int) ([]dialect.ParkedReason, error) {
 	return query(ctx, db, func(rows *sql.Rows) (r dialect.ParkedReason, err error) {
-		err = rows.Scan(&r.State, &r.Topic, &r.Reason)
+		err = rows.Scan(&r.State, &r.Topic, &r.Type, &r.Reason)
 		return r, err
 	}, s.expand(viewReasonsSQL), limit)
 }

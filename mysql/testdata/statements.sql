@@ -938,7 +938,7 @@ LIMIT ?
 
 -- viewReasons --
 -- Lists the newest parked rows.
-SELECT state, topic, COALESCE(reason, '')
+SELECT state, topic, type, COALESCE(reason, '')
 FROM `Odd "x"`.`order_parked` FORCE INDEX (PRIMARY)
 ORDER BY pos DESC
 LIMIT ?

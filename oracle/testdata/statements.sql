@@ -839,8 +839,8 @@ SELECT c.pos, c.ago, c.took, c.first_time FROM (
 WHERE ROWNUM <= :1
 
 -- viewReasons --
-SELECT c.state, c.topic, c.reason FROM (
-  SELECT /*+ INDEX_DESC(p (pos)) */ p.state, p.topic, p.reason
+SELECT c.state, c.topic, c.type, c.reason FROM (
+  SELECT /*+ INDEX_DESC(p (pos)) */ p.state, p.topic, p.type, p.reason
   FROM "Odd x"."ORDER_PARKED" p
   ORDER BY p.pos DESC
 ) c

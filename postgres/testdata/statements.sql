@@ -1153,7 +1153,7 @@ ORDER BY done_at DESC, pos DESC
 LIMIT $1::bigint
 
 -- viewReasons --
-SELECT state, topic, coalesce(reason, '')
+SELECT state, topic, type, coalesce(reason, '')
 FROM "Odd ""x"""."order_parked", generate_subscripts('{1}'::int[], 1)
 ORDER BY pos DESC
 LIMIT $1::bigint

@@ -869,7 +869,7 @@ SELECT pos, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000))
 FROM "order ""x""_done" ORDER BY done_at DESC, pos DESC LIMIT ?1;
 
 -- viewReasons
-SELECT state, topic, ifnull(reason, '') FROM "order ""x""_parked" ORDER BY pos DESC LIMIT ?1;
+SELECT state, topic, type, ifnull(reason, '') FROM "order ""x""_parked" ORDER BY pos DESC LIMIT ?1;
 
 -- viewMessage
 SELECT 'ready', lane, seq, topic, key, type, 0, replay, '', (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - created_at, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - ready_at, NULL, created_at

@@ -34,6 +34,8 @@ func TestLiteralsAreFrozen(t *testing.T) {
 		{frozen.ViaMark("a", "bc"), "ba7816bf8f01cfea"},
 		{frozen.ReasonHeader, "outbox-reason"},
 		{frozen.DeliveryHeader, "outbox-delivery"},
+		{frozen.ReplacedHeader, "outbox-replaced-by"},
+		{frozen.PartSuffix(0, 3), " (part 1 of 3)"},
 		{frozen.Receipts, "outbox.received"},
 		{dialect.MovingTo, "outbox moving to "},
 		{dialect.MovedTo, "outbox moved to "},

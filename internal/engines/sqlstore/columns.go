@@ -61,7 +61,7 @@ func SettledColumns(d *dialect.Settled) []any {
 
 // ReasonColumns scans a parked message's reason.
 func ReasonColumns(r *dialect.ParkedReason) []any {
-	return []any{&r.State, &r.Topic, &r.Reason}
+	return []any{&r.State, &r.Topic, &r.Type, &r.Reason}
 }
 
 // StandingColumns scans a message's state.

@@ -11,6 +11,9 @@ import (
 // paceKind is the kind of the entries that say up to when a rule's pace is booked, in Unix microseconds.
 const paceKind = "pace"
 
+// ValidRate reports whether a pace may have this many messages per second: from one a day to a million a second.
+func ValidRate(rate float64) bool { return rate >= 1.0/(24*60*60) && rate <= 1e6 }
+
 // horizon is how far ahead a relay may book. A relay that ends takes its bookings with it.
 const horizon = time.Second
 

@@ -6,18 +6,19 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 )
 
 // Requeue requeues the messages of a set that are still in their state. It returns their number, even with an error.
 func (s *Source) Requeue(ctx context.Context, set *Set) (int, error) {
-	return s.change(ctx, set, func(step []entry) (int, error) {
+	return s.change(ctx, set, func(ctx context.Context, step []entry) (int, error) {
 		return s.changeParked(ctx, step, entry.unchanged, s.engine.Requeue)
 	})
 }
 
 // Discard discards the messages of a set that still wait. It returns their number, even with an error.
 func (s *Source) Discard(ctx context.Context, set *Set) (int, error) {
-	return s.change(ctx, set, func(step []entry) (total int, err error) {
+	return s.change(ctx, set, func(ctx context.Context, step []entry) (total int, err error) {
 		// A relay may move a message between two statements here: from scheduled to ready, and from there to parked.
 		for pass := 0; pass < 2 && total < len(step); pass++ {
 			ready, err := s.discardReady(ctx, step)
@@ -60,13 +61,13 @@ func (e entry) discardable(r *Row) bool {
 }
 
 // change calls do for each step of a set, and adds up the results.
-func (s *Source) change(ctx context.Context, set *Set, do func([]entry) (int, error)) (total int, _ error) {
+func (s *Source) change(ctx context.Context, set *Set, do func(context.Context, []entry) (int, error)) (total int, _ error) {
 	for step, err := range set.steps() {
 		if err != nil {
 			return total, err
 		}
 		err = inParts(ctx, s, &s.writes, step, func(part []entry) error {
-			n, err := do(part)
+			n, err := batchsize.Finish(ctx, func(ctx context.Context) (int, error) { return do(ctx, part) })
 			s.Changed.Add(int64(n))
 			total += n
 			return err

@@ -11,6 +11,7 @@
 //
 //   - source.go reads an outbox in pages. Package sqlrepair has the statements.
 //   - filter.go checks the conditions that a store does not, and list.go lists parked messages by them. headers.go validates a filter's headers.
+//   - near.go notes the headers that nearly match, and letters.go reads what a receiver says about an undecodable message.
 //   - window.go searches the done table in short statements, and published.go lists a page of it.
 //   - set.go holds the selected messages in order.
 //   - waiting.go selects for a requeue or a discard, and change.go carries it out.

@@ -71,7 +71,7 @@ func (s *Source) WalkDone(ctx context.Context, q Request, visit func(*Row) bool)
 // donePages is like WalkDone, a page at a time.
 func (s *Source) donePages(ctx context.Context, q Request, visit func([]Row) error) error {
 	each := func(page []Row) error {
-		page = slices.DeleteFunc(page, func(r Row) bool { return !q.accepts(&r, q.Cursor.Begun) })
+		page = slices.DeleteFunc(page, func(r Row) bool { return !q.matches(ctx, &r, q.Cursor.Begun) })
 		page, err := s.replayable(ctx, &q, page)
 		if err == nil && q.NewIDs {
 			page, err = s.copyable(ctx, &q, page)
@@ -92,9 +92,12 @@ func (s *Source) donePages(ctx context.Context, q Request, visit func([]Row) err
 	return stopped(each(slices.DeleteFunc(rows, func(r Row) bool { return compareDone(r, start) <= 0 || r.At >= q.Cursor.Until })))
 }
 
-// replayable returns the done rows without those whose message is waiting, has a later row, or was recovered or copied.
+// replayable returns the done rows without those whose message is waiting, has a later row, or was recovered, replaced or copied.
 func (s *Source) replayable(ctx context.Context, q *Request, rows []Row) ([]Row, error) {
-	rows = slices.DeleteFunc(rows, func(r Row) bool { return r.Recovered })
+	if err := s.readLetters(ctx, dialect.DoneTable, rows); err != nil {
+		return nil, err
+	}
+	rows = slices.DeleteFunc(rows, func(r Row) bool { return r.Recovered || r.Letter.ReplacedBy != "" })
 	ids := idsOf(rows)
 	for i := range rows {
 		ids = append(ids, q.copyIDs(&rows[i])...)

@@ -12,7 +12,7 @@ import (
 func (s *Source) ListDone(ctx context.Context, q Request, limit int) (list []Row, next string, err error) {
 	err = s.windows(ctx, q, func(page []Row) error {
 		for i := range page {
-			if !q.accepts(&page[i], q.Cursor.Begun) {
+			if !q.matches(ctx, &page[i], q.Cursor.Begun) {
 				continue
 			}
 			if limit > 0 && len(list) == limit {

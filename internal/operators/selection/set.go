@@ -25,6 +25,8 @@ type Counts struct {
 	Unpaused int
 	// Losses counts the notices of a loss.
 	Losses int
+	// OtherParts counts the parts of oversized messages that a discard takes although they do not match its filter.
+	OtherParts int
 	// Spared counts the messages that match the filter, but are not in the set.
 	Spared Spared
 }
@@ -35,6 +37,8 @@ type Spared struct {
 	Losses int
 	// Expired and Overtaken count what an undo would send too late, or perhaps out of order.
 	Expired, Overtaken int
+	// Erased and Final count what no requeue can help; see frozen.Letter.
+	Erased, Final int
 }
 
 // A Set holds selected messages, in the order in which a command changes them.

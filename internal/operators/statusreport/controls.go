@@ -171,7 +171,7 @@ func Rate(perSecond float64) string {
 	return strconv.FormatFloat(perSecond, 'f', -1, 32) + "/s"
 }
 
-// ParseRate returns the messages per second of a text such as 50, 0.5 or 100/m. The result is above 0.
+// ParseRate returns the messages per second of a text such as 50, 0.5 or 100/m. [outbox.Operator.Pace] accepts the result.
 func ParseRate(s string) (perSecond float64, _ error) {
 	number, unit, hasUnit := strings.Cut(s, "/")
 	seconds, known := map[string]float64{"s": 1, "m": 60, "h": 3600}[unit]
@@ -182,6 +182,9 @@ func ParseRate(s string) (perSecond float64, _ error) {
 	perSecond = n / max(seconds, 1)
 	if perSecond <= 0 {
 		return 0, errors.New("give a rate above 0; outbox pause sends nothing, and outbox pace --off lifts a limit")
+	}
+	if !control.ValidRate(perSecond) {
+		return 0, errors.New("give a rate from one a day to a million a second")
 	}
 	return perSecond, nil
 }

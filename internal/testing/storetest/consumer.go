@@ -69,6 +69,8 @@ func (f *Fixture) checkConsumer(as As) {
 		}
 		return err
 	})
+	garbage, err := box.Parked(ctx, outbox.Filter{States: []string{outbox.Dead}}, 0, 1)
+	f.OK(err)
 	_, err = box.Requeue(ctx, outbox.Filter{All: true}, 0)
 	f.OK(err)
 	f.Await("the garbage to be decoded again", func() bool {
@@ -76,6 +78,9 @@ func (f *Fixture) checkConsumer(as As) {
 		f.OK(err)
 		return c.Receiver().State().Undecodable == 2 && s.Dead == 1 && s.Ready+s.Retry == 0
 	})
+	trail, err := statusreport.Follow(ctx, operator, garbage[0].ID)
+	f.OK(err)
+	f.Is("states of the garbage and its replacement", len(trail), 2)
 	stop()
 	f.result(running)
 	state := c.Receiver().State()

@@ -78,6 +78,7 @@ var tests = []test{
 	{"DiscardReady", testDiscardReady},
 	{"DiscardReadyInFlight", testDiscardReadyInFlight},
 	{"DiscardReadyLocks", testDiscardReadyLocks},
+	{"InterruptedActions", testInterruptedActions},
 	{"SelectionIsFixed", testSelectionIsFixed},
 	{"SelectionSparesTwins", testSelectionSparesTwins},
 	{"SelectionFilters", testSelectionFilters},

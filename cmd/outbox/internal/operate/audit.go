@@ -29,7 +29,8 @@ var Audit = cli.Command{
 Lists the changes that operators made, newest first: each requeue, edit, discard,
 undo, replay, skip, reread, purge, erase, pause, resume, pace, expire, takeover and drop
 of partitions. What relays do by themselves is not listed. An action without an end is
-still running or its process died, so it is unknown how much it changed.
+still running or its process died, so it is unknown how much it changed. A failed one
+shows "at least", and has at_least in JSON: its last step may have been committed too.
 
 The table shortens a list of over ten ids. --json has all that the log has: about 45
 for each action, and the number of all. The log never has the value of a --header.` + scope.Help,
@@ -74,6 +75,7 @@ type auditedAction struct {
 	Selection string     `json:"selection"`
 	Reason    string     `json:"reason"`
 	Changed   *int64     `json:"changed"`
+	AtLeast   bool       `json:"at_least"`
 	Failure   string     `json:"failure"`
 }
 
@@ -100,7 +102,7 @@ func audit(ctx context.Context, p *cli.Process, o *database.Opened, before int64
 		case !a.Ended:
 			changed, ended = "?", "no end"
 		case a.Failure != "":
-			ended = "failed"
+			changed, ended = "at least "+changed, "failed"
 		}
 		if !counts(a.Action) {
 			changed = "-"
@@ -125,7 +127,7 @@ func forAuditJSON(a *outbox.Audited) auditedAction {
 		j.EndedAt = &a.EndedAt.V
 	}
 	if a.Ended && counts(a.Action) {
-		j.Changed = &a.Changed
+		j.Changed, j.AtLeast = &a.Changed, a.Failure != ""
 	}
 	return j
 }

@@ -63,7 +63,7 @@ moved: erase in the new database, and drop the old tables.` + scope.ChangeHelp,
 				}
 				n, err := operator.Erase(ctx, *key)
 				if err != nil {
-					return scope.Reply{}, fmt.Errorf("%w (the erasure is incomplete; changed before: %s)", err, cli.Messages(n.Erased))
+					return scope.Reply{}, fmt.Errorf("%w (the erasure is incomplete; changed before: at least %s)", err, cli.Messages(n.Erased))
 				}
 				tellOthersIf(ctx, p, o, n == outbox.Erasure{})
 				return erasure{n, "erased"}.reply(), nil

@@ -19,8 +19,11 @@ import (
 
 // A foundMessage is one state of a message, as find and show print it.
 type foundMessage struct {
-	ID           string    `json:"id"`
-	State        string    `json:"state"`
+	ID    string `json:"id"`
+	State string `json:"state"`
+	// Outcome is set for a done message. It is the word that the table has in place of the state.
+	Outcome      string    `json:"outcome,omitempty"`
+	ReplacedBy   string    `json:"replaced_by,omitempty"`
 	SinceSeconds float64   `json:"since_seconds"`
 	AgeSeconds   float64   `json:"age_seconds"`
 	Key          *string   `json:"key"`
@@ -73,12 +76,24 @@ func absentRow(a statusreport.Absence, payload bool) []string {
 	return row
 }
 
-// foundRows returns the rows of a [listJob].
-func foundRows(ctx context.Context, p *cli.Process, o *database.Opened, found []foundMessage, payload bool) (rows [][]string) {
+// nameOutcomes sets the Outcome of the done messages.
+func nameOutcomes(ctx context.Context, o *database.Opened, found []foundMessage) {
 	if len(found) == 0 {
-		return nil
+		return
 	}
 	outcomes := statusreport.ReadOutcomes(ctx, o.Outbox)
+	for i := range found {
+		if m := &found[i]; m.State == outbox.Published || m.State == outbox.Discarded || m.State == outbox.Expired {
+			m.Outcome = outcomes.Word(ctx, m.id, &m.standing)
+		}
+	}
+}
+
+// stateText returns the state for people.
+func (m *foundMessage) stateText() string { return cmp.Or(m.Outcome, m.State) }
+
+// foundRows returns the rows of a [listJob].
+func foundRows(p *cli.Process, found []foundMessage, payload bool) (rows [][]string) {
 	short := cli.ClipFor(p.Stdout)
 	for _, m := range found {
 		reason := cmp.Or(m.reasonText(), "-")
@@ -86,7 +101,7 @@ func foundRows(ctx context.Context, p *cli.Process, o *database.Opened, found []
 			reason = "(earlier failure) " + m.EarlierFailure
 		}
 		row := []string{
-			m.ID, outcomes.Word(ctx, m.id, m.State), cli.Age(m.standing.Since), cli.Age(m.standing.Age),
+			m.ID, m.stateText(), cli.Age(m.standing.Since), cli.Age(m.standing.Age),
 			short(keyText(m.standing.Key), 40), short(m.Topic, 40), short(m.Type, 40),
 			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn, m.Loss), timeText(m.CreatedAt), timeText(m.ChangedAt),
 			short(reason, 80), short(m.headerText(), 80),
@@ -99,19 +114,25 @@ func foundRows(ctx context.Context, p *cli.Process, o *database.Opened, found []
 	return rows
 }
 
-// lookUp returns the states of a message, latest first, each with its content.
-func lookUp(ctx context.Context, o *database.Opened, id uuid.UUID, payload bool) ([]foundMessage, error) {
-	places, err := o.Find(ctx, id)
-	if err != nil || len(places) == 0 {
+// lookUp returns the states of messages as [statusreport.Follow] does, each with its content.
+func lookUp(ctx context.Context, o *database.Opened, payload bool, ids ...uuid.UUID) ([]foundMessage, error) {
+	places, err := statusreport.Follow(ctx, o.Outbox, ids...)
+	if err != nil {
 		return nil, err
 	}
-	c, ok, err := o.Content(ctx, id, payload)
-	if err != nil || !ok { // deleted meanwhile
-		return nil, err
-	}
-	found := make([]foundMessage, len(places))
+	found := []foundMessage{}
+	var c outbox.Content
+	var kept bool // false if it was deleted meanwhile
 	for i, m := range places {
-		found[i] = foundOf(id, m, contentOf(c))
+		if i == 0 || m.ID != places[i-1].ID {
+			c, kept, err = o.Content(ctx, m.ID, payload)
+			if err != nil {
+				return nil, err
+			}
+		}
+		if kept {
+			found = append(found, foundOf(m.ID, m.Standing, contentOf(c)))
+		}
 	}
 	return found, nil
 }
@@ -122,6 +143,9 @@ func foundOf(id uuid.UUID, m outbox.Standing, c content) foundMessage {
 		Lane: m.Lane, Seq: m.Seq, Attempts: m.Attempts, Replay: m.Replay, Reason: m.Reason, Recovered: m.Recovered, Loss: m.Loss,
 		CreatedAt: m.CreatedAt, ChangedAt: m.ChangedAt(), DueAt: m.DueAt(),
 		Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: c, id: id, standing: m,
+	}
+	if m.ReplacedBy != uuid.Nil {
+		found.ReplacedBy = uuid.UUID(m.ReplacedBy).String()
 	}
 	if m.State == outbox.Published {
 		found.Reason = ""

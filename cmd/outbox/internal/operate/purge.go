@@ -88,7 +88,7 @@ func purge(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.
 		case batchsize.OverLimit(ctx, engine.Of(box), err): // deleting rows works in smaller steps
 			p.Tell("the partitions of done are not up to date, so rows are deleted instead: %s\n", cli.Printable(err.Error()))
 		case err != nil && kept.Dropped > 0:
-			return scope.Reply{}, fmt.Errorf("%w (%d partitions dropped before)", err, kept.Dropped)
+			return scope.Reply{}, fmt.Errorf("%w (at least %d partitions dropped before)", err, kept.Dropped)
 		case err != nil:
 			return scope.Reply{}, err
 		}
@@ -98,7 +98,7 @@ func purge(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.
 	}
 	n, err := o.Purge(ctx, olderThan, limit)
 	if err != nil {
-		return scope.Reply{}, fmt.Errorf("%w (%s purged before)", err, cli.Messages(n))
+		return scope.Reply{}, fmt.Errorf("%w (at least %s purged before)", err, cli.Messages(n))
 	}
 	if !kept.Partitioned {
 		return scope.Reply{JSON: map[string]int{"purged": n}, Text: cli.Messages(n) + " purged\n", Weight: n}, nil
@@ -134,7 +134,7 @@ func purgeInbox(ctx context.Context, o *outbox.Operator, olderThan time.Duration
 	n, err := o.PurgeInbox(ctx, olderThan, limit)
 	switch {
 	case err != nil && n > 0:
-		return scope.Reply{}, fmt.Errorf("%w (inbox entries purged before: %d)", err, n)
+		return scope.Reply{}, fmt.Errorf("%w (inbox entries purged before: at least %d)", err, n)
 	case err != nil:
 		return scope.Reply{}, err
 	}

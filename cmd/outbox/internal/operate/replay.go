@@ -98,7 +98,7 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 	r := repair{by: by, dryRun: opts.DryRun, done: "replayed"}
 	byDefault := len(f.States)+len(f.IDs) == 0
 	if len(f.IDs) > 0 {
-		r.whyNone = ": a replay skips messages that are waiting, recovered or erased"
+		r.whyNone = ": a replay skips messages that are waiting, recovered, replaced or erased"
 	}
 	if byDefault && !f.All && opts.Resume == "" {
 		r.whyNone = ": without --state only published ones are selected; see also --state discarded and --state expired"
@@ -119,7 +119,7 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 	if opts.Limit > 0 {
 		rest += fmt.Sprintf("--limit %d ", opts.Limit-broken.Replayed)
 	}
-	return reply, fmt.Errorf("%w\n%s replayed before; continue with the same command and %s--resume %s", broken, cli.Messages(broken.Replayed), rest, broken.Resume)
+	return reply, fmt.Errorf("%w\nat least %s replayed before; continue with the same command and %s--resume %s", broken, cli.Messages(broken.Replayed), rest, broken.Resume)
 }
 
 const sameIDsHint = "consumers skip the messages that they have handled; --new-ids makes them handle those again\n"
@@ -156,7 +156,7 @@ func (r repair) replayUncounted(ctx context.Context, p *cli.Process, o *database
 		p.Tell(sameIDsHint)
 	}
 	if err != nil && n > 0 {
-		err = fmt.Errorf("%w (%s replayed before)", err, cli.Messages(n))
+		err = fmt.Errorf("%w (at least %s replayed before)", err, cli.Messages(n))
 	}
 	if err != nil {
 		return scope.Reply{}, err

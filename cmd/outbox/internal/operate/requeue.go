@@ -20,8 +20,9 @@ var Requeue = cli.Command{
 Retries dead messages (dead letters) now, and resets their attempts. With --state or
 --id it also applies to scheduled messages and to retries, which keep their attempts.
 Held messages follow automatically, and shelved ones wait for their pause or rate
-limit. Messages keep their order, ahead of newer ones of their key. Erased messages
-are skipped. It is safe while relays run. Give a filter, or --all.` + editHelp + scope.ChangeHelp,
+limit. Messages keep their order, ahead of newer ones of their key. It leaves out
+erased messages, and those that a consumer has refused or found oversized.
+It is safe while relays run. Give a filter, or --all.` + editHelp + scope.ChangeHelp,
 	Examples: `
   outbox requeue --topic orders --dry-run
   outbox requeue --topic orders --error 'timeout' --enqueued-since 2h
@@ -48,6 +49,7 @@ A consumer does not wait for a revision that has failed there and is discarded t
 It selects the messages first, and then discards only those. A held message that this
 releases becomes a retry, or is shelved. A second run selects anew, and may take it.
 --limit takes ready messages first, and then follows the order of outbox parked.
+With one part of an oversized message, it takes all the others.
 
 To get rid of a topic's bad messages, pause it with --wait, and discard with --state
 unscheduled. That means every state but scheduled, so it spares reminders until they

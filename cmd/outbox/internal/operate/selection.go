@@ -41,7 +41,7 @@ func (r repair) run(ctx context.Context, p *cli.Process, o *database.Opened) (sc
 	p.Progress().Clear()
 	notes = append(notes, tell(p, o, r.selection.Notes()[len(known):])...)
 	if err != nil {
-		return scope.Reply{}, fmt.Errorf("%w (%s %s before)", err, cli.Messages(n), r.done)
+		return scope.Reply{}, fmt.Errorf("%w (at least %s %s before)", err, cli.Messages(n), r.done)
 	}
 	return r.reply(r.done, n, selected, notes), nil
 }

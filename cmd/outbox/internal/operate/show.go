@@ -14,7 +14,6 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
-	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // Show is the command outbox show.
@@ -54,15 +53,20 @@ log may have earlier ones.` + scope.Help,
 func showJob(id uuid.UUID, payload, raw, asJSON bool) scope.Job {
 	j := scope.Job{AsJSON: asJSON, List: []string{}}
 	j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
-		found, err := lookUp(ctx, o, id, payload || raw)
+		found, err := lookUp(ctx, o, payload || raw, id)
 		tellOthersIf(ctx, p, o, err == nil && len(found) == 0)
 		if len(found) == 0 {
 			return scope.Reply{}, err
 		}
+		found = slices.CompactFunc(found, func(a, b foundMessage) bool { return a.id == b.id }) // the latest state of each
+		nameOutcomes(ctx, o, found)
 		r := scope.Reply{JSON: found[0], Weight: 1}
-		if !raw {
-			state := statusreport.ReadOutcomes(ctx, o.Outbox).Word(ctx, id, found[0].State)
-			r.Rows = found[0].details(state)
+		if raw {
+			return r, nil
+		}
+		r.Rows = found[0].details()
+		for _, m := range found[1:] {
+			r.Rows = append(r.Rows, []string{"replaced by", m.ID + ", which is " + m.stateText()})
 		}
 		return r, nil
 	}
@@ -89,10 +93,10 @@ func showJob(id uuid.UUID, payload, raw, asJSON bool) scope.Job {
 }
 
 // details returns a row for each fact of the message.
-func (m *foundMessage) details(state string) [][]string {
+func (m *foundMessage) details() [][]string {
 	rows := [][]string{
 		{"id", m.ID},
-		{"state", state + " for " + cli.Age(m.standing.Since) + clockText("since", m.ChangedAt)},
+		{"state", m.stateText() + " for " + cli.Age(m.standing.Since) + clockText("since", m.ChangedAt)},
 		{"enqueued", cli.Age(m.standing.Age) + " ago" + clockText("at", m.CreatedAt)},
 		{"topic", m.Topic},
 		{"key", keyText(m.standing.Key)},
@@ -111,6 +115,9 @@ func (m *foundMessage) details(state string) [][]string {
 	}
 	if !m.Erased && frozen.KindOf(m.standing.Reason) == frozen.Failed && m.Attempts > 0 {
 		rows = append(rows, []string{"note", "only the last error is kept; the log may have earlier ones"})
+	}
+	if m.Outcome == "" && frozen.ReadLetter(m.Type, m.Headers).Final {
+		rows = append(rows, []string{"note", "neither a requeue nor an edit can help: " + frozen.FinalAdvice})
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
 		rows = append(rows, []string{"header " + cli.Printable(name), m.Headers[name]})

@@ -43,11 +43,11 @@ If the user may not create routines, it skips the Routine/ scenarios.
 It first names any setting that relays refuse or warn of. It prints a line as each
 scenario ends. Without a terminal, it also says what is running after 30 silent
 seconds. It ends with a line for each guarantee: held, held in part, broken, not
-tried, not asked for or not applicable. A gap is something that you could have tried
-with this command, and its line says how. Then a sentence says whether you can approve
-the database. After a complete run without failures, one more line lists what the
-command never tries, such as a crash or a restore. The JSON counts those as gaps, and
-also a move that you did not ask for.
+tried or not applicable. The reports have the same verdicts, and all show the server's
+durability settings. A gap is something that you could have tried with this command,
+and its line says how. Then a sentence says whether you can approve the database.
+After a complete run without failures, one more line lists what the command never
+tries, such as a crash or a restore. A guarantee that covers those holds only in part.
 
 --soak runs only the soak test, for the given time: all faults at once, from one seed.
 The soak takes half an hour with --scenario '^Soak/', and 20 seconds in a full run.

@@ -179,8 +179,12 @@ func summary(report conformance.Report, shown conformance.Summary) string {
 	}
 	server := cli.Printable(report.Server)
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n%s, %s: %s in %v (seed %d)\n%s on %s\n\n",
+	fmt.Fprintf(&b, "\n%s, %s: %s in %v (seed %d)\n%s on %s\n",
 		report.Engine, server, counts, report.Took.Round(time.Second), report.Seed, cli.VersionLine(), server)
+	if len(report.Durability) > 0 {
+		fmt.Fprintln(&b, "durability:", cli.Printable(strings.Join(report.Durability, ", ")))
+	}
+	b.WriteString("\n")
 	if len(report.Warnings) > 0 {
 		b.WriteString("The warnings at the top limit these verdicts.\n")
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
@@ -208,9 +209,13 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 	return r, err
 }
 
-// do calls j.Do, and completes the commands that its error suggests.
+// do calls j.Do, and completes the commands that its error suggests. It also names a header that nearly matched.
 func (j Job) do(ctx context.Context, p *cli.Process, o *database.Opened) (Reply, error) {
+	ctx = selection.WatchHeaders(ctx)
 	r, err := j.Do(ctx, p, o)
+	if hint := selection.HeaderHint(ctx); hint != "" && err == nil {
+		p.Tell("%s\n", hint)
+	}
 	return r, o.AddressError(err)
 }
 

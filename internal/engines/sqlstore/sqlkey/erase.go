@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
@@ -105,9 +106,11 @@ func (s *Search) erase(ctx context.Context, rows []*Row) (total int, err error) 
 		}
 		err = s.writes.Do(ctx, s.store, most, func(n int) error {
 			var erased []*Row
-			err := s.try(ctx, s.e.Write, func(tx *sql.Tx) (err error) {
-				erased, err = s.update(ctx, tx, rows[:n])
-				return err
+			_, err := batchsize.Finish(ctx, func(ctx context.Context) (int, error) {
+				return 0, s.try(ctx, s.e.Write, func(tx *sql.Tx) (err error) {
+					erased, err = s.update(ctx, tx, rows[:n])
+					return err
+				})
 			})
 			if err != nil {
 				return err
