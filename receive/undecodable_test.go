@@ -193,7 +193,7 @@ func TestOversizedMessageIsDiscardedWhole(t *testing.T) {
 	const parts = 3
 	for _, key := range []string{"", "k"} {
 		ctx := t.Context()
-		f := start(t, receive.Config{Plain: true, MaxPayload: 1000})
+		f := start(t, receive.Config{Plain: true, MaxPayload: 1024})
 		for i := range parts + 1 {
 			f.store(receive.Delivery{ID: fmt.Sprint(i), Topic: fmt.Sprint(i), Key: strings.Repeat(key, i+1), Body: make([]byte, 2500)})
 		}

@@ -57,7 +57,7 @@ func Correct(t *testing.T, box *outbox.Outbox) (letter, handled uuid.UUID) {
 func Oversize(t *testing.T, box *outbox.Outbox) uuid.UUID {
 	t.Helper()
 	body := strings.Replace(Event(uuid.New()), `"data":{}`, `"partitionkey":"k","subject":"k","data":"`+strings.Repeat("x", 2500)+`"`, 1)
-	return deadLetter(t, box, receive.Config{MaxPayload: 1000}, body, 3)
+	return deadLetter(t, box, receive.Config{MaxPayload: 1024}, body, 3)
 }
 
 // deadLetter receives a body that is stored as so many undecodable messages, and returns the id of the first.
