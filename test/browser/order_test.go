@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/helpers/text"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
@@ -18,7 +19,8 @@ import (
 	"github.com/outbox-suite/outbox/ui"
 )
 
-const letters = 300
+// letters is enough for three steps of an action.
+const letters = 1100
 
 // withDeadLetters migrates an outbox in db, and fills it.
 func withDeadLetters(t *testing.T, db dbtest.Database) *outbox.Outbox {
@@ -95,7 +97,7 @@ func testDoubleClick(t *testing.T, box *outbox.Outbox) {
 		if step.past == "requeued" {
 			uitest.Drain(t, box, uitest.Refuse("no"))
 		}
-		result := fmt.Sprintf("Done: %s %d messages", step.past, letters)
+		result := "Done: " + step.past + " 1,100 messages"
 		b.ask(step.path)
 		// The second click ends the first one's request.
 		b.do(chromedp.Evaluate("(b => { b.click(); setTimeout(() => b.click(), 20) })(document.querySelector('form.act button'))", nil))
@@ -111,7 +113,7 @@ func testDoubleClick(t *testing.T, box *outbox.Outbox) {
 	}
 }
 
-// A trigger holds a discard when it has done half of its work.
+// A trigger holds a discard in its second step.
 func TestBrowserLongAction(t *testing.T) {
 	level.Long(t, "starts a browser")
 	for _, server := range containers.Servers(t, "postgres") {
@@ -119,8 +121,10 @@ func TestBrowserLongAction(t *testing.T) {
 			db := dbtest.New(t, "postgres", server.DSN)
 			box := withDeadLetters(t, db)
 			db.Do(t, "CREATE TABLE hold AS SELECT 1")
+			db.Do(t, "CREATE SEQUENCE deleted")
 			db.Do(t, `CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-				WHILE OLD.lane >= 4 AND EXISTS (SELECT FROM hold) LOOP PERFORM pg_sleep(0.05); END LOOP; RETURN OLD; END $$`)
+				IF nextval('deleted') = 700 THEN WHILE EXISTS (SELECT FROM hold) LOOP PERFORM pg_sleep(0.05); END LOOP; END IF;
+				RETURN OLD; END $$`)
 			db.Do(t, "CREATE TRIGGER hold BEFORE DELETE ON outbox_parked FOR EACH ROW EXECUTE FUNCTION hold()")
 			page, stopped := uitest.NewPage(t, box, ui.Config{Token: uitest.Token}), make(chan struct{}, 1)
 			b := browse(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -129,6 +133,7 @@ func TestBrowserLongAction(t *testing.T) {
 					stopped <- struct{}{}
 				}
 			}))
+			t.Cleanup(func() { db.Do(t, "DELETE FROM hold") }) // the server's end waits for the action
 			b.ask("/act/discard?all=1")
 			b.do(chromedp.Click("form.act button"))
 			b.await("document.querySelector('progress')?.value > 0")
@@ -146,13 +151,13 @@ func TestBrowserLongAction(t *testing.T) {
 			}
 			b.open(progress)
 			if stops {
-				b.reads(fmt.Sprintf("It discarded at least %d of %d messages", changed, letters))
+				b.reads("It discarded at least " + text.Group(fmt.Sprint(changed)) + " of 1,100 messages")
 				b.expectStatus(http.StatusConflict)
 				b.mu.Lock()
-				b.wrong = slices.DeleteFunc(b.wrong, func(text string) bool { return strings.Contains(text, "status of 409") }) // the answer to Stop may be one more
+				b.wrong = slices.DeleteFunc(b.wrong, func(line string) bool { return strings.Contains(line, "status of 409") }) // the answer to Stop may be one more
 				b.mu.Unlock()
 			} else {
-				b.reads(fmt.Sprintf("Done: discarded %d messages", letters))
+				b.reads("Done: discarded 1,100 messages")
 			}
 		}
 	}
