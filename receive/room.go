@@ -77,7 +77,7 @@ func (r *Receiver) logFull(ctx context.Context) {
 	}
 	l.saysFull = true
 	l.warnedAt = time.Now()
-	remedy := shell.Address("see `outbox status`; speed up the slow handler, or raise MaxBacklog (--max-backlog)", shell.Selector(r.outbox.Tables()))
+	remedy := shell.Address("see `outbox status`; start a relay if none runs, speed up a slow handler, or raise MaxBacklog (--max-backlog)", shell.Selector(r.outbox.Tables()))
 	r.log.WarnContext(ctx, "backlog is at its limit, so all types wait", "limit", r.cfg.MaxBacklog, "remedy", remedy)
 }
 
