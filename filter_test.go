@@ -59,6 +59,7 @@ func TestNoFilterFieldIsIgnored(t *testing.T) {
 		States: []string{outbox.Expired}, Error: "other", ExactError: true,
 		Since: time.Second, Until: century, OlderThan: century, EnqueuedWithin: time.Second,
 		EnqueuedBefore: time.Now().Add(-century), EnqueuedSince: time.Now().Add(century),
+		DoneSince: time.Unix(1, 0), DoneUntil: time.Unix(-1, 0), DeadBefore: time.Unix(1, 0),
 		Headers: map[string]string{"tenant": "other"},
 	})
 	ctx := t.Context()
@@ -77,9 +78,9 @@ func TestNoFilterFieldIsIgnored(t *testing.T) {
 		"requeue": o.Requeueable, "discard": o.Discardable, "replay": o.Replayable,
 	}
 	refused := map[string][]string{
-		"requeue": {"States", "Since", "Until"},
-		"discard": {"States", "Since", "Until"},
-		"replay":  {"OlderThan", "EnqueuedBefore"},
+		"requeue": {"States", "Since", "Until", "DoneSince", "DoneUntil"},
+		"discard": {"States", "Since", "Until", "DoneSince", "DoneUntil"},
+		"replay":  {"OlderThan", "EnqueuedBefore", "DeadBefore"},
 	}
 	for command, count := range commands {
 		if n, err := count(ctx, outbox.Filter{All: true}, 0); n != 1 || err != nil {
@@ -113,7 +114,7 @@ func TestNoFilterFieldIsIgnored(t *testing.T) {
 			}
 		}
 		_, err := o.ReplayWith(ctx, f, outbox.ReplayOptions{DryRun: true, Resume: position})
-		inPosition := name == "Since" || name == "Until"
+		inPosition := slices.Contains([]string{"Since", "Until", "DoneSince", "DoneUntil"}, name)
 		if !inPosition && !errors.Is(err, outbox.ErrInvalid) {
 			t.Errorf("%s: resuming another replay gives %v, want ErrInvalid", name, err)
 		}

@@ -22,6 +22,8 @@ type Selection struct {
 	o      *Outbox
 	counts selection.Counts
 	order  selection.Order
+	filter Filter
+	exact  bool // of filter
 	edited int
 	notes  []string
 	set    *selection.Set // only for a requeue or a discard
@@ -53,6 +55,13 @@ func (s *Selection) Changed() int { return int(s.changed.Load()) }
 // States returns how many messages were in each state. For a replay of several states on an engine from another
 // module, it is empty.
 func (s *Selection) States() map[string]int { return maps.Clone(s.counts.States) }
+
+// Filter returns a filter with which the same action selects these messages later, in any process. It has times in
+// place of ages, and ends at the time of the selection. For an edit it is empty.
+//
+// Where times are not enough, it lists the ids: if the selection has reached its limit, or takes waiting messages that
+// are not dead. Above 500 messages it does not, and exact is false: the filter may then come to match others.
+func (s *Selection) Filter() (f Filter, exact bool) { return s.filter, s.exact }
 
 // EditedBefore returns how many messages of an edit have the header [HeaderEdited] already. It is 0 for other actions.
 func (s *Selection) EditedBefore() int { return s.edited }

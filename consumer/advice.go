@@ -29,7 +29,7 @@ func adviseOpen(err error) error {
 	if err == nil {
 		return nil
 	}
-	return configerr.Reword(err, remediesOfOpen.Replace(err.Error()))
+	return configerr.Reword(err, shell.Reword(err.Error(), remediesOfOpen))
 }
 
 // advise makes the remedies of err fit the way in which c was made.
@@ -48,15 +48,10 @@ func (c Config) migrateError(o *outbox.Outbox, err error) error {
 	if wrongLanes || nameTaken {
 		return err
 	}
-	return fmt.Errorf("%w; if this user lacks the rights, the tables' owner can run `%s`, and apply the output of `outbox schema --grants%s`",
-		err, c.migrateCommand(o), shell.Selector(o.Tables()))
-}
-
-// migrateCommand returns the command that creates the tables of o.
-func (c Config) migrateCommand(o *outbox.Outbox) string {
-	command := "outbox migrate" + shell.Selector(o.Tables())
+	tables, lanes := shell.Place{Flags: shell.Selector(o.Tables())}, ""
 	if c.Outbox != nil && c.Outbox.Lanes != 0 {
-		command += fmt.Sprintf(" --lanes %d", c.Outbox.Lanes)
+		lanes = fmt.Sprint("--lanes ", c.Outbox.Lanes)
 	}
-	return command
+	return fmt.Errorf("%w; if this user lacks the rights, the tables' owner can run %s, and apply the output of %s",
+		err, tables.Command("migrate", lanes), tables.After("schema --grants"))
 }

@@ -14,7 +14,7 @@ import (
 func (m *mover) apart(context.Context) error {
 	if m.from.free() && m.from.identity != "" && m.from.identity == m.to.identity {
 		return refuse("the target is the source: name another database, schema or prefix; " +
-			"if it is a copy on another server, run `outbox migrate --new-identity` on it")
+			"if it is a copy on another server, run outbox migrate --new-identity on it")
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func (m *mover) match(context.Context) error {
 	case to.Phase == left:
 		return refuse("the target itself has moved to %s: use another prefix, or drop its tables, including %s_move", to.Name, to.box.Tables().Prefix)
 	}
-	return refuse("the target is part of another move: finish or cancel that one, or run `outbox move --abandon` if its source is gone")
+	return refuse("the target is part of another move: finish or cancel that one, or run outbox move --abandon if its source is gone")
 }
 
 // migrated checks that both sides of an unfinished move have the newest schema. [mover.prepare] sees to that in a new move.
@@ -108,7 +108,7 @@ func (m *mover) migrated(context.Context) error {
 	for _, s := range []*side{m.from, m.to} {
 		steps := s.engine.Steps()
 		if newest := steps[len(steps)-1].Version; s.version < newest {
-			return refuse("the %s has schema version %d, and the move needs %d: run `outbox migrate` on it as the tables' owner, and then run the move again",
+			return refuse("the %s has schema version %d, and the move needs %d: run outbox migrate on it as the tables' owner, and then run the move again",
 				s.role, s.version, newest)
 		}
 	}

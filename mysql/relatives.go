@@ -74,7 +74,7 @@ func vitess(version, database string, shards []string) relative {
 	}
 	r.warning = fmt.Sprintf("the server is Vitess (%s), on which the outbox is untested; the outbox and the business tables must share "+
 		"one unsharded keyspace, and relays need a pool of their own, because a session keeps its last isolation level: "+
-		"use it only if `outbox conformance` passes there", version)
+		"use it only if outbox conformance passes there", version)
 	return r
 }
 

@@ -53,7 +53,7 @@ func (r relative) found() bool { return r.name != "" }
 
 // warning says what is known, and how to learn more.
 func (r relative) warning() string {
-	return fmt.Sprintf("the server is %s, on which the outbox is untested; %s: use it only if `outbox conformance` passes there", r.name, r.known)
+	return fmt.Sprintf("the server is %s, on which the outbox is untested; %s: use it only if outbox conformance passes there", r.name, r.known)
 }
 
 // explain adds the warning to an error that a relative has returned.

@@ -58,7 +58,7 @@ func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error)
 		return notice.ID, nil
 	}
 	r.log.ErrorContext(ctx, "messages are lost, or may be", "topic", notice.Topic, "reason", reason,
-		"acknowledge", shell.Address("`outbox discard --id "+notice.ID.String()+"`", shell.Selector(r.outbox.Tables())))
+		"acknowledge", shell.Suggest("discard", "--id "+notice.ID.String()+shell.Selector(r.outbox.Tables())))
 	return notice.ID, nil
 }
 

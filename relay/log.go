@@ -57,6 +57,12 @@ type Log struct {
 	handles  atomic.Bool // the relay calls only a consumer's handlers
 }
 
+// see returns a command for the outbox, as the value of an attribute.
+func (l *Log) see(words string) string {
+	c := shell.Place{Flags: l.flags}.After(words)
+	return c.Line + c.Note()
+}
+
 // NewLog returns a log for the relays of an outbox.
 func NewLog(o *outbox.Outbox, cfg LogConfig) *Log {
 	if cfg.Logger == nil {
@@ -170,10 +176,10 @@ func (l *Log) Observe(e Event) {
 	case Died:
 		own := l.budget.dead.take(messageCause(e.Message))
 		l.repeats.addLine(lineKind{slog.LevelError, "message is dead", ErrorKind(e.Err)}, own, append(l.message(e.Message),
-			"type", e.Type, "kind", ErrorKind(e.Err), "error", e.Err, "see", "outbox parked --state dead"+l.flags)...)
+			"type", e.Type, "kind", ErrorKind(e.Err), "error", e.Err, "see", l.see("parked --state dead"))...)
 	case Expired:
 		l.repeats.add(lineKind{slog.LevelWarn, "message has expired", ""}, append(l.message(e.Message),
-			"type", e.Type, "deadline", e.Deadline, "see", "outbox find "+e.ID.String()+l.flags)...)
+			"type", e.Type, "deadline", e.Deadline, "see", l.see("find "+e.ID.String()))...)
 	case Controlled:
 		l.controlled(e)
 	case Suspected:

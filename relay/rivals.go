@@ -58,7 +58,7 @@ func (destinationError) Unwrap() error { return outbox.ErrNotReady }
 func (r *Relay) claimDestination(ctx context.Context, stamp int64, stored *control.Settings) error {
 	unbinds := r.brokers.Local() && len(stored.Destination) > 0
 	if unbinds && !slices.Contains(stored.Destination, r.cfg.TakeOver) {
-		return destinationError(fmt.Sprintf("this outbox publishes to %s, which would never get the messages that go to %s: to see messages, use `outbox find` and `outbox show`; "+
+		return destinationError(fmt.Sprintf("this outbox publishes to %s, which would never get the messages that go to %s: to see messages, use outbox find and outbox show; "+
 			"to change the destination, start this relay once with --take-over %s "+otherSpellings, stored.Destination, r.brokers, stored.Destination[0]))
 	}
 	if !r.admission.joined && r.admission.rivalry.since.IsZero() {

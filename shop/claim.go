@@ -201,7 +201,7 @@ func (m *Member) doubt(e *Entry, mine, theirs sighting) error {
 // servedAs returns the error of a member whose outbox is served under another name.
 func servedAs(name string) error {
 	return fmt.Errorf("%w: it is the same outbox as %s, which goes first: give both entries the same DSN and name the schema, or remove one; "+
-		"if one is a copy, run `outbox migrate --new-identity` on the copy", outbox.ErrNotReady, name)
+		"if one is a copy, run outbox migrate --new-identity on the copy", outbox.ErrNotReady, name)
 }
 
 // inquire returns the reason why e's outbox with this name has not been seen since the given time. If no check has run,

@@ -199,7 +199,7 @@ func (s *Shop) Wake(name string) (known bool) {
 var ErrStarting = errors.New("not checked yet")
 
 // ErrNoMatch is the error of a pattern that has no outbox. The shop keeps searching.
-var ErrNoMatch = errors.New("the pattern matches no outbox: check schema and prefix, or create one with `outbox migrate --dsn DSN --schema NAME --prefix PREFIX`")
+var ErrNoMatch = errors.New("the pattern matches no outbox: check schema and prefix, or create one with outbox migrate --dsn DSN --schema NAME --prefix PREFIX")
 
 // Status is what the shop knows about an outbox.
 type Status struct {

@@ -5,13 +5,13 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
-	"strconv"
 	"strings"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // action is something an operator can do to messages, or to a scope.
@@ -97,7 +97,8 @@ type confirmData struct {
 	States  map[string]int
 	Notes   []string
 	Hints   []hint
-	Command string
+	Command shell.Command
+	Inexact bool // the command may come to select other messages
 	Order   string
 	Why     string
 	Problem string
@@ -171,10 +172,10 @@ func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Va
 	if !data.ofDone {
 		filter = filter.ForParked()
 	}
-	flags := filter.String()
+	reorder := ""
 	if q.Has("reorder") {
 		data.action = undoAction(true)
-		flags += " --reorder"
+		reorder = " --reorder"
 	}
 	selection, err := data.choose(p.box, r.Context(), filter, s.limit)
 	if err != nil {
@@ -189,7 +190,8 @@ func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Va
 	data.Notes = selection.Notes()
 	data.Hints = p.hints(data, s)
 	data.LeavesReady = data.Name == outbox.ActionDiscard && s.Has(outbox.Shelved) && !s.Has(outbox.Ready)
-	data.Command = p.command(data.Name, flags, data.Count)
+	same, exact := selection.Filter()
+	data.Command, data.Inexact = p.command(data.Name, same.String()+reorder, data.Count), !exact
 	data.Back = p.origin(r, data.Name, s)
 	if data.Count == 0 {
 		_ = selection.Close() // it holds nothing
@@ -219,12 +221,4 @@ func (p *Page) origin(r *http.Request, action string, s search) string {
 		return p.path + "find?" + string(encoded(url.Values{"id": s.fields["id"]}))
 	}
 	return p.path + "parked?" + string(s.Encode())
-}
-
-// command returns the equivalent command line.
-func (p *Page) command(name, flags string, limit int) string {
-	if limit > 0 {
-		flags += " --limit " + strconv.Itoa(limit)
-	}
-	return commandLine(p.place, name, flags)
 }

@@ -3,7 +3,7 @@ package ui
 import (
 	"cmp"
 	"html/template"
-	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/outbox-suite/outbox"
@@ -28,18 +28,27 @@ func (m Member) place() shell.Place {
 	return placeOf(m.Outbox, flags)
 }
 
-// commandLine returns the line that runs a command on the outbox at place.
-func commandLine(place shell.Place, name, flags string) string {
-	return shell.Visible(strings.TrimSpace("outbox " + name + place.Flags + " " + flags))
+// command returns a command for the page's outbox, with a limit unless that is 0.
+func (p *Page) command(name, flags string, limit int) shell.Command {
+	if limit > 0 {
+		flags += " --limit " + strconv.Itoa(limit)
+	}
+	return p.place.Command(name, flags)
 }
 
-// quotedCommand matches a command that a text suggests.
-var quotedCommand = regexp.MustCompile("`(outbox [^`]+)`")
+// code formats a command for a sentence. One with blanks does not look as if it could be pasted.
+func code(c shell.Command) template.HTML {
+	text := template.HTMLEscapeString(c.Line + c.Note())
+	if len(c.Blanks) == 0 {
+		text = "<code>" + text + "</code>"
+	}
+	return template.HTML(text) //nolint:gosec // the text is escaped
+}
 
 // advice formats a text that may suggest commands, and completes them for the outbox at place.
 func advice(place shell.Place, text string) template.HTML {
-	escaped := string(plain(place.Address(text)))
-	return template.HTML(quotedCommand.ReplaceAllString(escaped, "<code>$1</code>")) //nolint:gosec // the text is escaped
+	html := place.Format(text, func(c shell.Command) string { return string(code(c)) }, func(s string) string { return string(plain(s)) })
+	return template.HTML(html) //nolint:gosec // each part is escaped
 }
 
 // plain formats a text of the outbox's users. A command in it is not the page's advice.
@@ -47,3 +56,6 @@ func plain(text string) template.HTML { return visible(text) }
 
 // Advice formats a text that may suggest commands for the page's outbox.
 func (v view) Advice(text string) template.HTML { return advice(v.Place, text) }
+
+// Code formats a command for a sentence.
+func (view) Code(c shell.Command) template.HTML { return code(c) }

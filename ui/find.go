@@ -43,8 +43,8 @@ type findResult struct {
 }
 
 // ListAll returns the command that lists all messages of a key.
-func (r findResult) ListAll(key string) string {
-	return commandLine(r.Place, "find", "--key "+shell.Quote(key)+" --limit 0")
+func (r findResult) ListAll(key string) shell.Command {
+	return r.Place.Command("find", "--key "+shell.Quote(key)+" --limit 0")
 }
 
 // matches holds the latest messages that a search found. Total counts all of them.

@@ -95,14 +95,13 @@ func idsOf(list string) (ids []uuid.UUID, _ error) {
 
 // setTimes reads the time bounds of f from q.
 func setTimes(f *outbox.Filter, q url.Values) (err error) {
-	var since, until time.Time
 	for _, bound := range []struct {
 		field, name string
 		age         *time.Duration
 		at          *time.Time
 	}{
-		{"since", "beginning", &f.Since, &since},
-		{"until", "end", &f.Until, &until},
+		{"since", "beginning", &f.Since, &f.DoneSince},
+		{"until", "end", &f.Until, &f.DoneUntil},
 		{"older", "age", &f.OlderThan, &f.EnqueuedBefore},
 		{"enqueued-since", "time", &f.EnqueuedWithin, &f.EnqueuedSince},
 	} {
@@ -111,16 +110,7 @@ func setTimes(f *outbox.Filter, q url.Values) (err error) {
 			return err
 		}
 	}
-	if !since.IsZero() {
-		f.Since = time.Since(since)
-	}
-	if !until.IsZero() {
-		f.Until = time.Since(until)
-	}
-	if f.Since < 0 || f.Until < 0 {
-		return unreadable("time", "Give one in the past.")
-	}
-	if f.Since > 0 && f.Until >= f.Since {
+	if bounds := f.At(time.Now()); !bounds.DoneUntil.IsZero() && bounds.DoneUntil.Before(bounds.DoneSince) {
 		return unreadable("time", "The beginning is not before the end, so nothing could match: the larger age is the earlier one.")
 	}
 	return nil

@@ -82,7 +82,7 @@ func (r shopRow) Notes() (notes []template.HTML) {
 		advise(late(waits, c).Text)
 	}
 	if c.Exists() {
-		advise("Receives as " + c.Summary())
+		notes = append(notes, plain("Receives as "+c.Summary()))
 	}
 	if r.Reason != "" {
 		notes = append(notes, plain("Top reason: "+r.Reason))

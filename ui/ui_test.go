@@ -348,7 +348,7 @@ func TestCommandNamesTheOutbox(t *testing.T) {
 	uitest.Put(t, other, message("a"))
 	uitest.Drain(t, other, uitest.Refuse("no"))
 	_, text := client{t, uitest.NewPage(t, other, ui.Config{Token: token}), "jo"}.order("discard", "topic=orders")
-	if want := `outbox discard --prefix 'shop'\''s b' --topic orders --state dead --limit 1`; !strings.Contains(html.UnescapeString(text), want) {
+	if want := `outbox discard --prefix 'shop'\''s b' --topic orders --state dead --dead-before 20`; !strings.Contains(html.UnescapeString(text), want) {
 		t.Errorf("the confirmation lacks %s:\n%s", want, text)
 	}
 }
@@ -362,7 +362,7 @@ func TestConfirm(t *testing.T) {
 	c := client{t, page, "jo"}
 
 	order, text := c.order("requeue", "topic=orders")
-	c.sees(text, "Requeue 3 messages?", "outbox requeue --topic orders --state dead --limit 3")
+	c.sees(text, "Requeue 3 messages?", "outbox requeue --topic orders --state dead --dead-before 20", "Z --limit 3<")
 	refused := func(what string, want int, status int, text string) {
 		t.Helper()
 		if status != want || dead(t, box) < 3 {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"database/sql"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -58,7 +59,8 @@ func TestMoveSuggestsNoPassword(t *testing.T) {
 			t.Skip("the server's DSN has no password")
 		}
 		left := leftBehind(cmdtest.New(t), "--dry-run", "--from", from, "--to", "sqlite:new one.db")
-		const want = `outbox move --prefix billing --from "${FROM_DSN:?set it to the same DSN as before}" --to 'sqlite:new one.db'`
+		target, _ := filepath.Abs("new one.db")
+		want := `outbox move --prefix billing --from "${FROM_DSN:?set it to the same DSN as before}" --to 'sqlite:` + target + "'"
 		if len(left) != 1 || left[0].Command != want {
 			t.Errorf("got %+v, want %s", left, want)
 		}

@@ -30,7 +30,7 @@ func TestDiscardTakesWhatItsDryRunCounted(t *testing.T) {
 		END`)
 	const discard = "discard --topic payments --state shelved --state dead"
 	const released = `"released":1200,"notes":["this releases 1200 newer messages of the same keys, ` +
-		"and no undo or corrected copy can precede one that is delivered: `outbox edit` corrects a payload in its place\"]}"
+		"and no undo or corrected copy can precede one that is delivered: outbox edit, with a message's id, corrects its payload in its place\"]}"
 	printsJSON(s, discard+" --dry-run", `{"would_be_discarded":600,"states":{"shelved":600},`+released)
 	prints(s, discard+" --dry-run --limit 7", "7 messages would be discarded: 7 shelved")
 	printsJSON(s, discard, `{"discarded":600,`+released)

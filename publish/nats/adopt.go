@@ -39,7 +39,7 @@ func (r *reader) logIfInherited(ctx context.Context, v view, at mark) {
 	command := "nats consumer rm " + shell.Quote(r.Stream) + " " + shell.Quote(r.Durable)
 	args := []any{"durable", r.Durable, "stream", r.Stream, "sequence", at.seq + 1}
 	if r.retains(jetstream.InterestPolicy) || r.retains(jetstream.WorkQueuePolicy) {
-		args = append(args, "beware", "this stream keeps no history: keep the durable, and have the producers run `outbox replay` instead")
+		args = append(args, "beware", "this stream keeps no history: keep the durable, and have the producers run outbox replay instead")
 	}
 	r.tracker.LogExistingGroup(ctx, command, args...)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/outbox-suite/outbox/internal/handling/position"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // A mark is a consumer's position in a stream. Its times are the server's, in Unix nanoseconds, or 0 if they are unknown.
@@ -34,7 +35,7 @@ func markOf(p position.Position) (mark, error) {
 	var m mark
 	_, err := fmt.Sscanf(p.Offset+" "+p.Note, "%d "+noteFormat, &m.seq, &m.number, &m.stamp, &m.stream, &m.pulled, &m.peak)
 	if err != nil {
-		return m, fmt.Errorf("the position in stream %q is damaged: %w: stop the receivers, and run `outbox skip`", p.Topic, err)
+		return m, fmt.Errorf("the position in stream %q is damaged: %w: stop the receivers, and run %s", p.Topic, err, shell.Suggest("skip", "--topic "+shell.Quote(p.Topic)))
 	}
 	if i := strings.Index(p.Note, " filter="); i >= 0 {
 		_, _ = fmt.Sscanf(p.Note[i:], filterFormat, &m.tag, &m.direct) // a mark is valid without them

@@ -49,7 +49,7 @@ type pool struct {
 func (p *pool) Connect(ctx context.Context) (driver.Conn, error) {
 	conn, err := p.connect(ctx)
 	if err != nil && p.full(err) {
-		err = fmt.Errorf("%w: raise the limit, or leave some free with `outbox relay --connections`", err)
+		err = fmt.Errorf("%w: raise the limit, or leave some free with outbox relay --connections", err)
 	}
 	return conn, err
 }

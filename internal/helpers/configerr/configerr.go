@@ -19,9 +19,9 @@ func NotNegative[T ~int | ~int64](name string, value T) error {
 }
 
 var (
-	// goName matches a quoted value, or a setting's name at the start of a word. It skips a name in
+	// goName matches a quoted value, a suggested command, or a setting's name at the start of a word. It skips a name in
 	// parentheses, which follows the flag in a text for both kinds of user.
-	goName    = regexp.MustCompile(`"(?:[^"\\\n]|\\.)*"|(^|\s)(?:Config|SourceConfig|Entry|ReplayOptions|UndoOptions)(?:\.([A-Z]\w*))+`)
+	goName    = regexp.MustCompile(`"(?:[^"\\\n]|\\.)*"|\x60outbox [^\x60\n]*\x60|(^|\s|--[a-z-]+ or )(?:Config|SourceConfig|Entry|ReplayOptions|UndoOptions)(?:\.([A-Z]\w*))+`)
 	wordStart = regexp.MustCompile(`\B[A-Z]+`)
 )
 
@@ -33,15 +33,19 @@ func Rename(err error, spell func(key string) string) error {
 	}
 	text := goName.ReplaceAllStringFunc(err.Error(), func(match string) string {
 		parts := goName.FindStringSubmatch(match)
-		space, field := parts[1], parts[2]
+		before, field := parts[1], parts[2]
 		if field == "" {
 			return match
 		}
 		key := strings.ToLower(wordStart.ReplaceAllString(field, "-$0"))
-		if name := spell(key); name != "" {
-			return space + name
+		switch name := spell(key); {
+		case name == "":
+			return match
+		case before == name+" or ": // the text has named the flag already
+			return name
+		default:
+			return before + name
 		}
-		return match
 	})
 	return Reword(err, text)
 }
@@ -53,7 +57,7 @@ func Nest(err error, field string) error {
 		return nil
 	}
 	text := goName.ReplaceAllStringFunc(err.Error(), func(match string) string {
-		if strings.HasPrefix(match, `"`) {
+		if match[0] == '"' || match[0] == '`' {
 			return match
 		}
 		return strings.Replace(match, "Config.", "Config."+field+".", 1)

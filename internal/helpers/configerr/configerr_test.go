@@ -20,6 +20,8 @@ func TestRename(t *testing.T) {
 		`Config.Path is wrong, got "\" Config.Path"`:          `--path is wrong, got "\" Config.Path"`,
 		"use --take-over (Config.TakeOver)":                   "use --take-over (Config.TakeOver)",
 		"in Go, relay.Config.Destination":                     "in Go, relay.Config.Destination",
+		"give --prefix or Config.Prefix, or --a or Config.B":  "give --prefix, or --a or --b",
+		"run `outbox pause --topic 'a Config.Path'`":          "run `outbox pause --topic 'a Config.Path'`",
 		"Config.Unknown is set":                               "Config.Unknown is set",
 	} {
 		cause := errors.New(text)

@@ -36,6 +36,6 @@ func LeftOut(ctx context.Context, d dialect.Dialect, db dialect.DB, pattern, pre
 		list += fmt.Sprintf(" and %d more", len(all)-most)
 	}
 	return fmt.Sprintf("the pattern leaves out %s, where the user sees no table %q: "+
-		"run `outbox migrate --dsn DSN --schema NAME%s`, apply the grants, or narrow the pattern",
+		"run outbox migrate --dsn DSN --schema NAME%s, apply the grants, or narrow the pattern",
 		list, prefix+"_meta", shell.Selector(dialect.Tables{Prefix: prefix})), nil
 }

@@ -54,7 +54,11 @@ func (s *Source) otherParts(ctx context.Context, parts []Row) (others []Row, err
 	}
 	waiting := make(map[[16]byte]Row)
 	all := Filter{Filter: dialect.Filter{Type: frozen.UndecodableType, States: []string{dialect.Ready, dialect.Retry, dialect.Shelved, dialect.Held, dialect.Dead}}}
-	err = s.walk(ctx, all, 0, func(r *Row) bool {
+	now, err := s.tables.Now(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = s.walk(ctx, all, now, 0, func(r *Row) bool {
 		if r.Letter.Parts > 0 {
 			waiting[r.ID] = *r
 		}

@@ -13,9 +13,13 @@ func (s *Source) ListParked(ctx context.Context, f Filter, after int64, limit in
 	if f.Plain() {
 		return s.engine.Parked(ctx, s.db, f.Filter, after, limit)
 	}
+	begun, err := s.tables.Now(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var matches []Row
 	var readErr error
-	walkErr := s.walk(ctx, f, after, func(r *Row) bool {
+	walkErr := s.walk(ctx, f, begun, after, func(r *Row) bool {
 		matches = append(matches, *r)
 		if len(matches) == min(Step, limit-len(list)) {
 			list, readErr = s.appendParked(ctx, list, f.Filter, matches)
@@ -23,7 +27,7 @@ func (s *Source) ListParked(ctx context.Context, f Filter, after int64, limit in
 		}
 		return readErr == nil && len(list) < limit
 	})
-	err := cmp.Or(readErr, stopped(walkErr))
+	err = cmp.Or(readErr, stopped(walkErr))
 	if err != nil {
 		return nil, err
 	}

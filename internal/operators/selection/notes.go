@@ -44,7 +44,7 @@ func (c *Counts) WaitingNotes() (notes Notes) {
 // DiscardNotes returns the further notes of a discard.
 func (o Order) DiscardNotes() (notes Notes) {
 	notes.Count(o.Released, "newer message", "this releases %s of the same keys, and no undo or corrected copy can precede one that is delivered: "+
-		"`outbox edit` corrects a payload in its place")
+		"outbox edit, with a message's id, corrects its payload in its place")
 	if o.Doubt != "" {
 		notes = append(notes, "cannot know how many newer messages this releases in all, because "+o.Doubt)
 	}
@@ -58,15 +58,15 @@ func (p *Plan) Notes() (notes Notes) {
 		notes = append(notes, "cannot know all the keys that have gone on, because "+p.Order.Doubt+": messages may arrive out of order")
 	}
 	notes.Count(p.Spared.Overtaken, "message", "this leaves %s discarded for that reason: --reorder sends those too")
-	notes.Count(p.Spared.Expired, "expired message", "this leaves out %s: to send one anyway, give its --id to `outbox replay`")
+	notes.Count(p.Spared.Expired, "expired message", "this leaves out %s: to send one anyway, give its --id to outbox replay")
 	notes.Count(p.Spared.Losses, "notice", "this leaves out %s of a loss: to raise an alarm again, "+nameLoss)
 	if p.q.Outcome == dialect.Discarded {
-		notes.Count(p.States[dialect.Expired], "expired message", "this also sends %s: `outbox undo` leaves those out")
+		notes.Count(p.States[dialect.Expired], "expired message", "this also sends %s: outbox undo leaves those out")
 	}
 	notes.Count(p.Losses, "notice", "this brings back %s of a loss, and that alarm")
 	if p.Racing {
 		notes.Count(p.Unpaused, "message", "the topic and type of %s are not paused, so relays may send newer messages of the same key meanwhile, "+
-			"and older ones twice: `outbox pause --topic TOPIC --wait` stops those that still wait")
+			"and older ones twice: outbox pause, with their topic and --wait, stops those that still wait")
 	}
 	notes.Some(p.Delayed, "will be scheduled again, for the original due time")
 	notes.Some(p.CameDue, "came due while discarded, and may arrive out of order: a scheduled message follows all that its key has by now")

@@ -15,12 +15,30 @@ import (
 
 // Begin fixes the times of q, and sets its cursor before the first message.
 func (s *Source) Begin(ctx context.Context, q *Request) error {
-	_, cursor, err := s.engine.Replayable(ctx, s.db, q.Filter.Filter, nil, 0)
-	if cursor == nil {
-		cursor = new(dialect.Cursor) // an empty range
+	_, cursor, err := s.engine.Replayable(ctx, s.db, q.forStore(), nil, 0)
+	if err != nil {
+		return err
+	}
+	if cursor == nil { // an empty range
+		now, err := s.tables.Now(ctx)
+		q.Cursor = dialect.Cursor{Begun: now + 1}
+		return err
+	}
+	if !q.DoneSince.IsZero() {
+		cursor.From = max(cursor.From, q.DoneSince.UnixMicro())
+		cursor.DoneAt = cursor.From
+	}
+	if !q.DoneUntil.IsZero() {
+		cursor.Until = min(cursor.Until, q.DoneUntil.UnixMicro()+1)
 	}
 	q.Cursor = *cursor
-	return err
+	return nil
+}
+
+// Now returns the database's time.
+func (s *Source) Now(ctx context.Context) (time.Time, error) {
+	now, err := s.tables.Now(ctx)
+	return time.UnixMicro(now), err
 }
 
 // position returns c as text, with a checksum of the tables and the filter.
@@ -49,7 +67,7 @@ func (q *Request) Resume(position string) error {
 	return nil
 }
 
-// checksum hashes the tables, the filter and the kind of replay. It omits Since and Until, which the cursor holds.
+// checksum hashes the tables, the filter and the kind of replay. It omits the bounds on done_at, which the cursor holds.
 // Saved positions must stay valid, so a new field may change the sum only if it is set.
 func (q *Request) checksum() []byte {
 	f := &q.Filter

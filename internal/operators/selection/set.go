@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/operators/control"
@@ -15,6 +16,8 @@ import (
 type Counts struct {
 	Len    int
 	States map[string]int
+	// IDs lists the messages, unless they are more than [Step].
+	IDs [][16]byte
 	// Delayed counts the discarded messages that are not due yet. Undated counts those that were discarded
 	// while scheduled, by a release that kept no due time.
 	Delayed, Undated int
@@ -44,6 +47,9 @@ type Spared struct {
 // A Set holds selected messages, in the order in which a command changes them.
 type Set struct {
 	Counts
+	// Begun is the database's time at which waiting messages were selected.
+	Begun time.Time
+
 	entries *spool.Spool[entry]
 	limit   int // 0 means none
 	added   int
@@ -122,6 +128,11 @@ func (s *Set) count() error {
 	s.States = make(map[string]int)
 	return s.each(func(e entry) {
 		s.Len++
+		if s.Len <= Step {
+			s.IDs = append(s.IDs, e.ID)
+		} else {
+			s.IDs = nil
+		}
 		s.States[states[e.State]]++
 		if e.Delayed {
 			s.Delayed++

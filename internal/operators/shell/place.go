@@ -1,18 +1,36 @@
 package shell
 
 import (
+	"path/filepath"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// AnyDSN is the flag for a database whose DSN the reader must fill in.
+// AnyDSN begins the flags of a database whose DSN the reader must fill in.
 const AnyDSN = " --dsn DSN"
 
-// InShop returns the flags that choose an outbox of a shop file, each after a space.
-func InShop(file, name string) string {
-	return " --config " + Quote(file) + " --outbox " + Quote(name)
+// Selector returns the flags that choose these tables, each after a space. The default tables need none.
+func Selector(t dialect.Tables) (flags string) {
+	if t.Schema != "" {
+		flags += " --schema " + Quote(t.Schema)
+	}
+	if t.Prefix != "" && t.Prefix != "outbox" {
+		flags += " --prefix " + Quote(t.Prefix)
+	}
+	return inSentence(flags)
 }
+
+// Shop returns the flag that names a shop file from any folder, after a space.
+func Shop(file string) string {
+	if abs, err := filepath.Abs(file); err == nil {
+		file = abs
+	}
+	return " --config " + Quote(file)
+}
+
+// InShop returns the flags that choose an outbox of a shop file, each after a space.
+func InShop(file, name string) string { return Shop(file) + " --outbox " + Quote(name) }
 
 // A Place says how a command line reaches an outbox.
 type Place struct {
@@ -22,38 +40,17 @@ type Place struct {
 	Flags string
 }
 
-// Address is like the function [Address]. It also completes the commands that cannot take p.Flags.
-func (p Place) Address(text string) string {
-	text = Address(text, Selector(p.Tables))
-	text = Address(text, p.Flags)
-	if !namesDatabase(p.Flags) {
-		return text
-	}
-	return suggestion.ReplaceAllStringFunc(text, func(command string) string {
-		begun := strings.TrimSuffix(command, "`")
-		switch {
-		case namesDatabase(command):
-		case strings.HasPrefix(command, "`outbox schema"):
-			return begun + " --engine " + Quote(p.Engine) + "`"
-		case strings.HasPrefix(command, "`outbox move --to "):
-			return begun + " --from DSN`"
-		}
-		return command
-	})
+// Command returns a command for the outbox. The flags' values must come from [Quote], or be one of the blanks.
+func (p Place) Command(name, flags string, blanks ...string) Command {
+	return p.command(strings.TrimSpace(name+p.Flags+" "+flags), blanks)
 }
 
-// AddressAll calls [Place.Address] for each text, in place.
-func (p Place) AddressAll(texts []string) []string {
-	for i := range texts {
-		texts[i] = p.Address(texts[i])
-	}
-	return texts
-}
+// After is like [Place.Command], with the outbox's flags at the end.
+func (p Place) After(words string) Command { return p.command(words+p.Flags, nil) }
 
-// AddressError is [Place.Address] for an error's text. It returns err itself if that suggests no command.
-func (p Place) AddressError(err error) error {
-	if err == nil {
-		return nil
+func (p Place) command(words string, blanks []string) Command {
+	if strings.HasPrefix(p.Flags+" ", AnyDSN+" ") {
+		blanks = append([]string{"DSN"}, blanks...)
 	}
-	return withText(err, p.Address(err.Error()))
+	return Command{Visible("outbox " + words), blanks}
 }

@@ -1,4 +1,11 @@
-// Package shell writes command lines for people to paste. [Address] and [Place] add an outbox's flags to a suggested command.
+// Package shell writes command lines for people to paste.
+//
+// A command is built from its name and its quoted arguments: by [Place.Command] where the outbox's place is known,
+// and by [Suggest] inside an error or a warning. [Place.Address] later tells such a suggestion where the outbox is.
+//
+// All texts follow two rules. Only a command that runs as shown stands in backquotes. A user's value stands
+// in Go's double quotes, as %q writes it, or is an argument from [Quote]. So no value can pass for a suggestion,
+// and none is decoded or changed. Free text, such as a message's last error, is never addressed.
 package shell
 
 import (
@@ -8,10 +15,10 @@ import (
 	"unicode/utf8"
 )
 
-// Quote quotes s as one literal shell word.
+// Quote quotes s as one literal shell word. The result never looks like a flag.
 func Quote(s string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/@-"
-	if s == "" || strings.Trim(s, plain) != "" {
+	if s == "" || s[0] == '-' || strings.Trim(s, plain) != "" {
 		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 	}
 	return s
@@ -37,3 +44,6 @@ func Visible(line string) string {
 	}
 	return b.String()
 }
+
+// inSentence is like [Visible], and also spells out the backquote, which would end a suggestion.
+func inSentence(line string) string { return strings.ReplaceAll(Visible(line), "`", `'$'\x60''`) }

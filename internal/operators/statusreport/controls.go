@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/operators/control"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // Controls holds the pauses, paces and longest ages of an outbox, and what they explain. The zero value has none.
@@ -128,12 +129,9 @@ func NameWith(s outbox.Scope, quote func(string) string) string {
 	return strings.Join(parts, " with ")
 }
 
-// Advise advises to run a command for a scope. Like [Waits.SeeRetries], it spells out no scope that needs quotes.
+// Advise advises to run a command for a scope.
 func Advise(command string, s outbox.Scope) string {
-	if strings.Contains(s.String(), "'") {
-		return "run outbox " + command + " with that scope"
-	}
-	return "run `outbox " + command + " " + s.String() + "`"
+	return "run " + shell.Suggest(command, s.String())
 }
 
 // Effect describes what a control does to its scope. It includes the operator's name and reason as they were given.

@@ -98,7 +98,7 @@ func TestControlWarnings(t *testing.T) {
 		want string
 	}{
 		{forgotten("a"), "topic \"a\" has been paused for 3h, and the pause has no end: run `outbox resume --topic a`"},
-		{forgotten("a`b"), "run outbox resume with that scope"},
+		{forgotten("a`b"), "run `outbox resume --topic 'a'$'\\x60''b'`"},
 		{Controls{List: pace, Obedience: outbox.Obedience{Unaware: old}}, `relay "old" will not obey`},
 		{Controls{Obedience: outbox.Obedience{Unaware: old}}, ""},
 		{Controls{List: pace, Obedience: outbox.Obedience{Pending: old, Changed: time.Second}}, ""},

@@ -12,5 +12,5 @@ func LaneAdvice(relays, lanes int, c Consumer) string {
 		who, where = "instances", "the outbox of consumer.New"
 	}
 	return fmt.Sprintf("%d %s run, but the number of lanes is %d, so the rest stay idle; run fewer, or for more lanes move the outbox with "+
-		"`outbox move --to DSN --to-prefix NAME --to-lanes N`, and give that prefix and number to %s; see docs/switch/lanes.md", relays, who, lanes, where)
+		"outbox move --to DSN --to-prefix NAME --to-lanes N, and give that prefix and number to %s; see docs/switch/lanes.md", relays, who, lanes, where)
 }

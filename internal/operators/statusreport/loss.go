@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -12,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/handling/lookout"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // A Loss is a receiver's notice about lost messages. It stays until an operator discards it.
@@ -56,14 +56,13 @@ func (c Consumer) Notices() string {
 	}
 }
 
-// Text describes the loss. A command in its reason is for the producers. So Text drops the
-// backquotes, which would get the consumer's flags added to that command.
+// Text describes the loss. A command in its reason is for the producers, so it must not get the consumer's flags.
 func (l Loss) Text() string {
-	reason := strings.ReplaceAll(l.Reason, "`", "")
+	reason := shell.Mention(l.Reason)
 	return fmt.Sprintf("messages of %q are missing, or may be, as of %s: %s", l.Topic, l.At.UTC().Format(time.RFC3339), reason)
 }
 
 // Finding describes the loss and how to acknowledge it.
 func (l Loss) Finding() string {
-	return fmt.Sprintf("%s; to acknowledge this, run `outbox discard --id %s`", l.Text(), l.ID)
+	return fmt.Sprintf("%s; to acknowledge this, run %s", l.Text(), shell.Suggest("discard", "--id "+l.ID.String()))
 }

@@ -30,15 +30,13 @@ func (w Waits) Which() string {
 	return fmt.Sprintf("%s, topic %q", oldest.State, oldest.Topic)
 }
 
-// SeeRetries advises the command that shows why the oldest message is in retry. It leaves out a topic
-// that needs quotes, since terminals and pages escape text and the shell would then read something else.
+// SeeRetries advises the command that shows why the oldest message is in retry.
 func (w Waits) SeeRetries() string {
-	command := "outbox parked --state retry"
-	if topic := w.Oldest().Topic; shell.Quote(topic) == topic {
-		command += " --topic " + topic
-	}
-	return "see `" + command + "`"
+	return "see " + retries(outbox.Filter{Topic: w.Oldest().Topic})
 }
+
+// retries suggests the command that lists the retries that match f.
+func retries(f outbox.Filter) string { return shell.Suggest("parked", "--state retry "+f.String()) }
 
 // mostNamed is how many topics or relays a sentence names. An outage affects all of them.
 const mostNamed = 3

@@ -7,8 +7,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
-func TestAdvisedCommandHasOnlyPlainTopics(t *testing.T) {
-	for topic, want := range map[string]string{"orders.v1": " --topic orders.v1", "": "", "a b": "", "it's": "", "a`b": "", "a\nb": "", "$HOME": ""} {
+func TestAdvisedCommandQuotesItsTopic(t *testing.T) {
+	for topic, want := range map[string]string{"orders.v1": " --topic orders.v1", "": "", "$HOME": " --topic '$HOME'", "a\nb": ` --topic 'a'$'\n''b'`} {
 		want = "see `outbox parked --state retry" + want + "`"
 		if got := (statusreport.Waits{{Topic: topic}}).SeeRetries(); got != want {
 			t.Errorf("topic %q: got %q, want %q", topic, got, want)

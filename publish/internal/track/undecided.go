@@ -26,6 +26,6 @@ func Undecided(positions ...position.Position) error {
 		flags = "--all"
 	}
 	return fmt.Errorf("another program or tool has moved the group ahead in %s, so the receiver waits. "+
-		"If the messages in between are handled or unwanted, run `outbox skip %s`. "+
-		"To handle them, or after a restore of the database, run `outbox reread %[2]s`", where, flags)
+		"If the messages in between are handled or unwanted, run %s. "+
+		"To handle them, or after a restore of the database, run %s", where, shell.Suggest("skip", flags), shell.Suggest("reread", flags))
 }

@@ -23,7 +23,7 @@ import (
 // ErrItself means that a relay would publish into the outbox that it serves. The receiver would store
 // each message once more and then drop it as a duplicate.
 var ErrItself = cli.Usagef("the publisher is the outbox itself, which would lose its messages: name the consumer's outbox, as in #prefix=billing; " +
-	"if it is a copy, run `outbox migrate --new-identity` on the copy")
+	"if it is a copy, run outbox migrate --new-identity on the copy")
 
 // PurgeAdvice is logged when a receiver starts, because no receiver purges its own records.
 const PurgeAdvice = "the consumer's inbox table keeps the id of each message: to purge old ones, run the consumer's relay with --inbox-retention 720h"
@@ -227,7 +227,7 @@ func (r *route) differs(ctx context.Context, target *database.Opened) error {
 		return nil
 	}
 	if target.Found.Identity == "" {
-		return errors.New("the consumer's outbox has no id, so it may be the relay's own: run `outbox migrate` on it")
+		return errors.New("the consumer's outbox has no id, so it may be the relay's own: run outbox migrate on it")
 	}
 	if err := r.origin.Server.Exists(); err != nil {
 		return fmt.Errorf("the relay's own outbox: %w", err)

@@ -44,9 +44,9 @@ type Process struct {
 	Getenv         func(string) string
 }
 
-// Tell writes to standard error and ignores write errors.
+// Tell writes to standard error and ignores write errors. It escapes what could control the terminal.
 func (p *Process) Tell(format string, args ...any) {
-	_, _ = fmt.Fprintf(p.Stderr, format, args...)
+	_, _ = io.WriteString(p.Stderr, EscapedLines(fmt.Sprintf(format, args...)))
 }
 
 // trimmed returns p with an environment whose values have no surrounding white space.

@@ -7,6 +7,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 func (g *Program) completionCommand() Command {
@@ -85,7 +87,7 @@ _outbox() {
             'help:explain the program, or a command'
 `)
 	for _, c := range g.All() {
-		fmt.Fprintf(&b, "            %s\n", InShell(c.Name+":"+c.Summary))
+		fmt.Fprintf(&b, "            %s\n", shell.Quote(c.Name+":"+c.Summary))
 	}
 	fmt.Fprintf(&b, `        )
         _describe command commands
@@ -105,10 +107,10 @@ _outbox() {
 			if f.value != "" {
 				spec += ":" + escape.Replace(f.value) + ":_files"
 			}
-			fmt.Fprintf(&b, "            %s \\\n", InShell(spec))
+			fmt.Fprintf(&b, "            %s \\\n", shell.Quote(spec))
 		}
 		if c.Words != nil {
-			fmt.Fprintf(&b, "            %s \\\n", InShell("1:argument:("+strings.Join(c.Words, " ")+")"))
+			fmt.Fprintf(&b, "            %s \\\n", shell.Quote("1:argument:("+strings.Join(c.Words, " ")+")"))
 		}
 		b.WriteString("            '--help[explain the command]' ;;\n")
 	}

@@ -49,7 +49,7 @@ func flagError(err error, fs *flag.FlagSet) error {
 			meant = "; select waiting messages by time with --enqueued-since and --older-than"
 		}
 		if name == "from" && fs.Name() == "relay" || name == "config" && fs.Name() == "receive" {
-			meant = "; `outbox receive --from` receives for one outbox, and `outbox relay --config` for those of a shop file"
+			meant = "; outbox receive --from receives for one outbox, and outbox relay --config for those of a shop file"
 		}
 	}
 	number := "give a number"

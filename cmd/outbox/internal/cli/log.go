@@ -28,7 +28,7 @@ func (f *LogFlags) Logger(w io.Writer) (*slog.Logger, error) {
 	case "text":
 		return slog.New(slog.NewTextHandler(w, options)), nil
 	case "json":
-		return slog.New(slog.NewJSONHandler(w, options)), nil
+		return slog.New(slog.NewJSONHandler(jsonWriter{w}, options)), nil
 	}
 	return nil, Usagef("log-format %s is unknown: use text or json", Shown(f.format))
 }

@@ -9,13 +9,14 @@ import (
 	"text/tabwriter"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/internal/helpers/text"
 )
 
 // WriteJSON writes v as an indented JSON document.
 func WriteJSON(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
+	e := json.NewEncoder(jsonWriter{w})
 	e.SetEscapeHTML(false)
 	e.SetIndent("", "  ")
 	return e.Encode(v)
@@ -37,7 +38,7 @@ func Table(w io.Writer, rows [][]string) error {
 
 // Printable quotes text that could control the terminal.
 func Printable(s string) string {
-	if strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) || strings.TrimSpace(s) != s {
+	if strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) || !utf8.ValidString(s) || strings.TrimSpace(s) != s {
 		return fmt.Sprintf("%q", s)
 	}
 	return s
@@ -72,9 +73,6 @@ func Messages(n int) string {
 	}
 	return fmt.Sprintf("%d messages", n)
 }
-
-// InShell quotes a word for a shell.
-func InShell(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 
 // IsTerminal reports whether w is a terminal.
 func IsTerminal(w io.Writer) bool {

@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
 	shellword "github.com/outbox-suite/outbox/internal/operators/shell"
 )
@@ -16,8 +15,7 @@ type Opened struct {
 	Engine Engine
 	Found  dialect.Inspection
 	Name   string // in its shop, if it has one
-	File   string // the shop file
-	flags  string // choose it if it has no shop file
+	flags  string // choose it in a suggested command
 	inShop bool
 }
 
@@ -69,16 +67,17 @@ func (o *Opened) Selector() string {
 	if o.Name == "" {
 		return ""
 	}
-	return "--outbox " + cli.Printable(shellword.Quote(o.Name)) + " "
+	return "--outbox " + shellword.Visible(shellword.Quote(o.Name)) + " "
 }
 
-// Flags returns the flags that choose o, for [shellword.Address].
-func (o *Opened) Flags() string {
-	if o.File == "" {
-		return o.flags
-	}
-	return shellword.InShop(o.File, o.Name)
-}
+// Flags returns the flags that choose o in a suggested command.
+func (o *Opened) Flags() string { return o.flags }
+
+// PageFlags is like Flags, for the web page.
+func (o *Opened) PageFlags() string { return o.Engine.PageFlags(o.Place()) }
+
+// JoinShop gives o its name in a shop, and the flags that choose it there.
+func (o *Opened) JoinShop(name, flags string) { o.Name, o.flags = name, flags }
 
 // Place returns how a suggested command reaches o.
 func (o *Opened) Place() shellword.Place {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
 	shellword "github.com/outbox-suite/outbox/internal/operators/shell"
 )
@@ -48,7 +47,7 @@ func (o *Opened) Others(ctx context.Context, option, except string) string {
 	case 0:
 		return ""
 	case 1:
-		return fmt.Sprintf("this database has the outbox %q: give %s%s", others[0], option, cli.Printable(shellword.Quote(others[0])))
+		return fmt.Sprintf("this database has the outbox %q: give %s%s", others[0], option, shellword.Visible(shellword.Quote(others[0])))
 	}
 	return fmt.Sprintf("this database has the outboxes %s: give %sNAME", listed(others), option)
 }
@@ -64,7 +63,7 @@ func (o *Opened) Neighbors(ctx context.Context) (prefixes []string, line string)
 	case 0:
 		return nil, ""
 	case 1:
-		return prefixes, fmt.Sprintf("%q; to see it, give --prefix %s", prefixes[0], cli.Printable(shellword.Quote(prefixes[0])))
+		return prefixes, fmt.Sprintf("%q; to see it, give --prefix %s", prefixes[0], shellword.Visible(shellword.Quote(prefixes[0])))
 	}
 	return prefixes, listed(prefixes) + "; to see one, give --prefix NAME"
 }

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strconv"
-	"strings"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
@@ -27,6 +26,7 @@ type Target struct {
 	InShop              bool         // a shop file chose the prefix, and not a flag
 	AnyVersion          bool         // Open accepts an older schema, which a producer can use
 	dsnByFlag           bool
+	overridesPrefix     bool // OUTBOX_PREFIX is set, so a command must name even the default
 }
 
 // Flags defines --dsn, --schema, --prefix and --lanes.
@@ -60,6 +60,7 @@ func ParseLanes(s string) (int, error) {
 func (t *Target) FromEnv(getenv func(string) string) error {
 	t.DSN = TrimDSN(cmp.Or(t.DSN, getenv("OUTBOX_DSN")))
 	t.Schema, t.Prefix = cmp.Or(t.Schema, getenv("OUTBOX_SCHEMA")), cmp.Or(t.Prefix, getenv("OUTBOX_PREFIX"))
+	t.overridesPrefix = getenv("OUTBOX_PREFIX") != ""
 	if s := getenv("OUTBOX_LANES"); t.Lanes == 0 && s != "" {
 		n, err := ParseLanes(s)
 		if err != nil {
@@ -70,17 +71,20 @@ func (t *Target) FromEnv(getenv func(string) string) error {
 	return nil
 }
 
-// Place returns how a suggested command reaches the outbox. It repeats --dsn, because OUTBOX_DSN may name another
-// database. It spells out only the plain path of a file, since other DSNs may hold a password.
+// Place returns how a suggested command reaches the outbox from any folder. It relies on OUTBOX_DSN only if the DSN
+// came from there, and has no relative path.
 func (t *Target) Place(e Engine) shellword.Place {
 	tables := dialect.Tables{Schema: t.Schema, Prefix: t.Prefix}
 	flags := shellword.Selector(tables)
-	switch {
-	case !t.dsnByFlag, t.InShop:
-	case e.File != nil && !strings.ContainsAny(t.DSN, "?@;=#"):
-		flags = " --dsn " + shellword.Quote(t.DSN) + flags
-	default:
-		flags = shellword.AnyDSN + flags
+	if t.overridesPrefix && t.Prefix == outbox.DefaultPrefix {
+		flags += " --prefix " + t.Prefix
+	}
+	if t.dsnByFlag && !t.InShop || e.DependsOnFolder(t.DSN) {
+		if dsn, ok := e.Shown(t.DSN); ok {
+			flags = " --dsn " + shellword.Quote(dsn) + flags
+		} else {
+			flags = shellword.AnyDSN + flags
+		}
 	}
 	return shellword.Place{Engine: e.Name, Tables: tables, Flags: flags}
 }

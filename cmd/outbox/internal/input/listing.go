@@ -44,7 +44,7 @@ const mostDepth = 10
 
 var (
 	errStopped   = errors.New("the caller has stopped")
-	errNoMessage = errors.New("is not a message with an id: give the output of `outbox parked --json --payload`, and change it with jq's |= or =")
+	errNoMessage = errors.New("is not a message with an id: give the output of outbox parked --json --payload, and change it with jq's |= or =")
 )
 
 // All yields the messages. It ends after an error.

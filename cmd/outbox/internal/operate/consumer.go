@@ -54,7 +54,7 @@ func consumerJSON(c statusreport.Consumer) *consumerReport {
 // consumerRows returns a consumer's rows in the status.
 func consumerRows(c statusreport.Consumer, s counted, place shell.Place) [][]string {
 	if c.Unknown != "" {
-		return [][]string{{"receivers", "unknown: " + cli.Printable(c.Unknown)}}
+		return [][]string{{"receivers", "unknown: " + cli.Escaped(c.Unknown)}}
 	}
 	if !c.Exists() {
 		return nil
@@ -78,7 +78,7 @@ func consumerRows(c statusreport.Consumer, s counted, place shell.Place) [][]str
 	for _, r := range c.Latest() {
 		text := fmt.Sprintf("%s, from %s, seen %s ago", r.State(), cli.Printable(cmp.Or(r.Source, "a producer's relay")), cli.Age(r.Seen))
 		if r.Failure != "" {
-			text += ": " + cli.Printable(place.Address(r.Failure))
+			text += ": " + cli.Escaped(place.Address(r.Failure))
 		}
 		rows = append(rows, []string{"receiver " + cli.Printable(r.Owner), text})
 	}
@@ -86,13 +86,13 @@ func consumerRows(c statusreport.Consumer, s counted, place shell.Place) [][]str
 		rows = append(rows, []string{"earlier receivers", fmt.Sprintf("%d; --json lists them", n)})
 	}
 	if c.AtLimit != "" {
-		rows = append(rows, []string{"FULL", cli.Printable(c.AtLimit)})
+		rows = append(rows, []string{"FULL", cli.Escaped(c.AtLimit)})
 	}
 	if c.Stall != "" {
-		rows = append(rows, []string{"STALLED", cli.Printable(place.Address(c.Stall))})
+		rows = append(rows, []string{"STALLED", cli.Escaped(place.Address(c.Stall))})
 	}
 	for _, loss := range c.Losses {
-		rows = append(rows, []string{"LOST", cli.Printable(place.Address(loss.Finding()))})
+		rows = append(rows, []string{"LOST", cli.Escaped(place.Address(loss.Finding()))})
 	}
 	return rows
 }

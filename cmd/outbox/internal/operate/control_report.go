@@ -52,7 +52,7 @@ func controlNotes(s counted, c statusreport.Controls, warnings []string) (notes 
 		notes = append(notes, "shelved "+s.text(s.Shelved))
 	}
 	for _, warning := range warnings {
-		notes = append(notes, "warning: "+cli.Printable(warning))
+		notes = append(notes, "warning: "+cli.Escaped(warning))
 	}
 	return notes
 }

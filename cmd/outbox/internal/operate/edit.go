@@ -104,7 +104,7 @@ func (r *editRequest) editListing(ctx context.Context, p *cli.Process, o *databa
 	if r.asJSON {
 		return cli.WriteJSON(p.Stdout, reply.JSON)
 	}
-	_, err = io.WriteString(p.Stdout, reply.Text)
+	_, err = io.WriteString(p.Stdout, cli.EscapedLines(reply.Text))
 	return err
 }
 

@@ -138,7 +138,7 @@ func (r *editRequest) edit(ctx context.Context, p *cli.Process, o *database.Open
 	}
 	oldHash := sha256.Sum256(old.Payload)
 	if input.Lists(file, oldHash[:]) {
-		return errors.New("payload-file holds a listing of the message, not a payload: give it to `outbox edit --file`, without --id")
+		return errors.New("payload-file holds a listing of the message, not a payload: give it to outbox edit --file, without --id")
 	}
 	newHash := sha256.Sum256(payload)
 	s, err := o.SelectEdit(ctx, outbox.Edit{ID: id, Payload: payload, OldSHA256: oldHash[:]})

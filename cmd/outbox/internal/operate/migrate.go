@@ -181,7 +181,7 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 		fmt.Fprintf(&b, "repaired: %s\n", cli.Printable(problem))
 	}
 	for _, warning := range warnings {
-		fmt.Fprintf(&b, "warning: %s\n", cli.Printable(o.Address(warning)))
+		fmt.Fprintf(&b, "warning: %s\n", cli.Escaped(o.Address(warning)))
 	}
 	return scope.Reply{JSON: result, Text: b.String(), Weight: len(applied) + len(routines) + len(repaired) + len(warnings)}, nil
 }

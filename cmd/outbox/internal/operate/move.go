@@ -298,10 +298,10 @@ func (r *moveRun) print(p *cli.Process, report move.Report, behind []leftOutbox)
 	}
 	if report.Losses > 0 {
 		rows = append(rows, row("losses", report.Losses))
-		p.Tell("scheduled includes the notices of losses; see `outbox status` on the target\n")
+		p.Tell("scheduled includes the notices of losses; see outbox status on the target\n")
 	}
 	if report.Collided > 0 {
-		p.Tell("forwarded messages that are dead because their id was already waiting: %d; see `outbox parked` on the target\n", report.Collided)
+		p.Tell("forwarded messages that are dead because their id was already waiting: %d; see outbox parked on the target\n", report.Collided)
 	}
 	heading := "moved and compared; the target is open"
 	if r.dryRun {

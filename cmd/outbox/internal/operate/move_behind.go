@@ -3,7 +3,6 @@ package operate
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
@@ -42,7 +41,7 @@ func (r *moveRun) leftBehind(ctx context.Context, p *cli.Process, from, to *data
 	}
 	target, _ := to.Inspect(ctx) // two DSNs may name one database
 	for _, prefix := range prefixes {
-		left := leftOutbox{Prefix: prefix, Command: r.commandFor(p, prefix)}
+		left := leftOutbox{Prefix: prefix, Command: r.commandFor(p, from.Engine, to.Engine, prefix)}
 		tables := database.Target{Schema: r.from.Schema, Prefix: prefix}
 		o, err := tables.Bind(ctx, from.DB(), from.Engine)
 		switch {
@@ -85,34 +84,30 @@ func (l *leftOutbox) text() string {
 	return fmt.Sprintf("the outbox %q stays behind (waiting messages: %s); to move it too:\n  %s\n", l.Prefix, waiting, l.Command)
 }
 
-// commandFor returns the command that moves another outbox to the same place.
-func (r *moveRun) commandFor(p *cli.Process, prefix string) string {
-	line := "outbox move --prefix " + shell.Quote(prefix)
-	if r.from.DSN != database.TrimDSN(p.Getenv("OUTBOX_DSN")) {
-		line += dsnFlag("--from", r.from.DSN, "FROM_DSN")
-	}
+// commandFor returns the command that moves another outbox to the same place, from any folder.
+func (r *moveRun) commandFor(p *cli.Process, from, to database.Engine, prefix string) string {
+	flags := "--prefix " + shell.Quote(prefix) + dsnFlag("--from", from, r.from.DSN, database.TrimDSN(p.Getenv("OUTBOX_DSN")), "FROM_DSN")
 	if r.from.Schema != "" {
-		line += " --schema " + shell.Quote(r.from.Schema)
+		flags += " --schema " + shell.Quote(r.from.Schema)
 	}
-	if r.to.DSN != p.Getenv("OUTBOX_TO_DSN") {
-		line += dsnFlag("--to", r.to.DSN, "TO_DSN")
-	}
+	flags += dsnFlag("--to", to, r.to.DSN, p.Getenv("OUTBOX_TO_DSN"), "TO_DSN")
 	if r.to.Schema != "" {
-		line += " --to-schema " + shell.Quote(r.to.Schema)
+		flags += " --to-schema " + shell.Quote(r.to.Schema)
 	}
 	if r.done != "" {
-		line += " --done " + shell.Quote(r.done)
+		flags += " --done " + shell.Quote(r.done)
 	}
-	return shell.Visible(line)
+	return shell.Place{}.Command("move", flags).Line
 }
 
-// plainDSN matches the DSNs that have no room for a password: a file or a URL, without options other than sslmode.
-var plainDSN = regexp.MustCompile(`^(sqlite:[^?@]+|\w+://([\w.-]+@)?[\w.-]+(:\d+)?/[\w.-]*(\?sslmode=[\w-]+)?)$`)
-
-// dsnFlag returns a flag with its DSN. A variable replaces one that may hold a password, and the shell asks for it.
-func dsnFlag(flag, dsn, variable string) string {
-	if plainDSN.MatchString(dsn) {
-		return " " + flag + " " + shell.Quote(dsn)
+// dsnFlag returns a flag with its DSN, unless that of the environment will do. A variable replaces one that may hold a
+// password, and the shell asks for it.
+func dsnFlag(flag string, e database.Engine, dsn, ofEnv, variable string) string {
+	if dsn == ofEnv && !e.DependsOnFolder(dsn) {
+		return ""
+	}
+	if shown, ok := e.Shown(dsn); ok {
+		return " " + flag + " " + shell.Quote(shown)
 	}
 	return fmt.Sprintf(` %s "${%s:?set it to the same DSN as before}"`, flag, variable)
 }

@@ -61,7 +61,7 @@ It takes the filters of discard. Ready messages are not parked, so --state any a
 				return cli.Usagef("limit is %d: give 1 to %d, and page with --after", *limit, maxListed)
 			}
 			if *payload && !*asJSON {
-				return cli.Usagef("payload needs --json: give both, or use `outbox show` for one message")
+				return cli.Usagef("payload needs --json: give both, or use outbox show for one message")
 			}
 			if slices.Equal(f.States, []string{outbox.Ready}) {
 				return cli.Usagef("%s", readyNote)
@@ -82,7 +82,7 @@ It takes the filters of discard. Ready messages are not parked, so --state any a
 	},
 }
 
-const readyNote = "ready messages are not parked, so they are not listed: `outbox discard --dry-run` with the same filter counts them"
+const readyNote = "ready messages are not parked, so they are not listed: outbox discard --dry-run with the same filter counts them"
 
 func withoutReady(states []string) []string {
 	return slices.DeleteFunc(slices.Clone(states), func(s string) bool { return s == outbox.Ready })

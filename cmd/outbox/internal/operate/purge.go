@@ -94,7 +94,7 @@ func purge(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.
 		}
 	}
 	if kept.Denied {
-		p.Tell("%s\n", box.Address("the partitions of done are left alone: this user may not change the table; run `outbox purge` as its owner, once a day"))
+		p.Tell("%s\n", box.Address("the partitions of done are left alone: this user may not change the table; run outbox purge as its owner, once a day"))
 	}
 	n, err := o.Purge(ctx, olderThan, limit)
 	if err != nil {

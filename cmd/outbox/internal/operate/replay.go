@@ -37,8 +37,8 @@ With --new-ids, consumers handle the messages again: each gets a new id, and the
 header replayof with its old one. To reach only one consumer, replay that consumer's
 own outbox, with its name as --prefix.
 
---since and --until select by the time a message was done. Give an age, measured by
-the database's clock, or a timestamp, which the local clock converts to an age.
+--since and --until select by the time a message was done. Give a timestamp, or an age
+by the database's clock.
 --enqueued-since selects by the time it was enqueued.
 
 A replay runs in small transactions. If interrupted, it prints how to continue: the
@@ -76,11 +76,11 @@ server's timeout ends the search, narrow it with --since and --until.` + scope.C
 			switch {
 			case opts.Rate < 0:
 				return cli.Usagef("rate is %d: give a number above 0, or 0 for no bound", opts.Rate)
-			case f.filter().IsEmpty():
+			case f.IsEmpty():
 				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --header, --state, --error, --enqueued-since, --since or --until, or --all")
 			}
 			j := scope.Job{Changes: !opts.DryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
-				return replay(ctx, p, o, by, f.filter(), opts)
+				return replay(ctx, p, o, by, f.Filter, opts)
 			}}
 			if opts.Resume != "" {
 				j.Position = "resume"

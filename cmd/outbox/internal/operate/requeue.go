@@ -10,6 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // Requeue is the command outbox requeue.
@@ -167,9 +168,9 @@ func tellShelved(ctx context.Context, p *cli.Process, o *database.Opened, f outb
 func whyNone(f outbox.Filter, done string) string {
 	switch {
 	case len(f.IDs) > 0 && done == "discarded":
-		return ": `outbox find --id ID` shows a message's state"
+		return ": " + findCommand(f) + " shows a message's state"
 	case len(f.IDs) > 0:
-		return ": due messages are published automatically; `outbox find --id ID` shows a message's state"
+		return ": due messages are published automatically; " + findCommand(f) + " shows a message's state"
 	case len(f.States) == 0 && done == "requeued":
 		return ": without --state only dead ones are selected, and never erased ones"
 	case len(f.States) == 0:
@@ -179,3 +180,6 @@ func whyNone(f outbox.Filter, done string) string {
 	}
 	return ""
 }
+
+// findCommand suggests the command that looks up the first id of f.
+func findCommand(f outbox.Filter) string { return shell.Suggest("find", "--id "+f.IDs[0].String()) }

@@ -41,7 +41,7 @@ log may have earlier ones.` + scope.Help,
 		return func(ctx context.Context, p *cli.Process) error {
 			switch {
 			case len(f.IDs) != 1:
-				return cli.Usagef("give --id once; `outbox find` takes several")
+				return cli.Usagef("give --id once; outbox find takes several")
 			case *raw && *asJSON:
 				return cli.Usagef("raw and json are both set: choose one")
 			}

@@ -355,28 +355,28 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		rows = append(rows, []string{"controls", "unknown: " + r.ControlsError})
 	}
 	for _, problem := range r.Problems {
-		rows = append(rows, []string{"PROBLEM", problem})
+		rows = append(rows, []string{"PROBLEM", cli.Escaped(problem)})
 	}
 	for _, warning := range r.Warnings {
-		rows = append(rows, []string{"WARNING", words.Finding(warning)})
+		rows = append(rows, []string{"WARNING", cli.Escaped(words.Finding(warning))})
 	}
 	for _, advice := range r.Advice {
 		rows = append(rows, []string{"ADVICE", advice})
 	}
 	c := statusreport.Condition{Stats: s.Stats, Waits: s.waits, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer, Controls: controls, InTurn: r.RetryInTurn}
 	s.waits = waits
-	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: o.Place().AddressAll(r.cells(s, consumer, controls)), Condition: c}, nil
+	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: r.cells(o, s, consumer, controls), Condition: c}, nil
 }
 
 // cells returns the outbox's line in the table of a shop.
-func (r *statusReport) cells(s counted, c statusreport.Consumer, controls statusreport.Controls) []string {
+func (r *statusReport) cells(o *database.Opened, s counted, c statusreport.Consumer, controls statusreport.Controls) []string {
 	relays := "?"
 	if r.Relays != nil {
 		relays = fmt.Sprint(len(r.Relays))
 	}
 	notes := slices.Concat(r.Problems, r.Warnings, r.Advice)
 	if s.waits.Oldest().Age > statusreport.TooOld {
-		notes = append(notes, "the oldest waits "+waitsText(s.waits, statusreport.TooOld))
+		notes = append(notes, "the oldest waits "+o.Address(waitsText(s.waits, statusreport.TooOld)))
 	}
 	if r.RetryInTurn {
 		notes = append(notes, "retry "+s.text(r.Retry)+r.RetryInTurn.Note())
@@ -386,14 +386,14 @@ func (r *statusReport) cells(s counted, c statusreport.Consumer, controls status
 		notes = append(notes, cli.Printable(c.Summary()))
 	}
 	if c.AtLimit != "" {
-		notes = append(notes, cli.Printable(c.AtLimit))
+		notes = append(notes, c.AtLimit)
 	}
 	if c.Stall != "" {
-		notes = append(notes, cli.Printable(c.Stall))
+		notes = append(notes, o.Address(c.Stall))
 	}
 	if len(c.Losses) > 0 {
-		notes = append(notes, cli.Printable(c.Losses[0].Text()), "scheduled "+c.Notices())
+		notes = append(notes, c.Losses[0].Text(), "scheduled "+c.Notices())
 	}
-	note := cmp.Or(strings.Join(notes, "; "), "-")
+	note := cmp.Or(cli.Escaped(strings.Join(notes, "; ")), "-")
 	return []string{s.text(r.Ready), cli.Age(s.waits.Oldest().Age), s.text(r.Scheduled), s.text(r.Retry), s.text(r.Held), s.text(r.Dead), relays, note}
 }

@@ -53,12 +53,12 @@ interrupted, run it again. --since and --until select by the time of the discard
 			if err := f.check(*limit); err != nil {
 				return err
 			}
-			if f.filter().IsEmpty() {
+			if f.IsEmpty() {
 				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --header, --error, --enqueued-since, --since or --until, or --all")
 			}
 			return s.Run(ctx, p, scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 				p.Progress().Show("selecting …")
-				selection, err := o.SelectUndo(ctx, f.filter(), outbox.UndoOptions{Limit: *limit, Reorder: *reorder})
+				selection, err := o.SelectUndo(ctx, f.Filter, outbox.UndoOptions{Limit: *limit, Reorder: *reorder})
 				p.Progress().Clear()
 				if err != nil {
 					return scope.Reply{}, err

@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // Conformance is the command outbox conformance.
@@ -156,7 +157,7 @@ func (c conformanceRun) rerun(t database.Target, getenv func(string) string) fun
 			b.WriteString(" --short")
 		}
 		if t.Schema != "" {
-			fmt.Fprintf(&b, " --schema %s", cli.InShell(t.Schema))
+			fmt.Fprintf(&b, " --schema %s", shell.Quote(t.Schema))
 		}
 		if c.patience > 0 {
 			fmt.Fprintf(&b, " --patience %v", c.patience)
@@ -168,7 +169,7 @@ func (c conformanceRun) rerun(t database.Target, getenv func(string) string) fun
 			fmt.Fprintf(&b, " --soak %v", c.soak)
 			return b.String()
 		}
-		fmt.Fprintf(&b, " --scenario %s", cli.InShell("^"+regexp.QuoteMeta(scenario)+"$"))
+		fmt.Fprintf(&b, " --scenario %s", shell.Quote("^"+regexp.QuoteMeta(scenario)+"$"))
 		return b.String()
 	}
 }

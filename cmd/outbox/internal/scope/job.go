@@ -145,7 +145,7 @@ func (s *Scope) runOne(ctx context.Context, p *cli.Process, j Job) error {
 	}
 	o, err := s.Inspect(ctx, p)
 	if err != nil {
-		return err
+		return s.Target.Place(e).AddressError(err)
 	}
 	defer o.Close()
 	if err := j.Needs.check(ctx, o); err != nil {
@@ -179,7 +179,7 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 		if err != nil {
 			return nil, err
 		}
-		o.Name, o.File = m.Name, s.Config
+		o.JoinShop(m.Name, s.Place(m).Flags)
 		if s.passesOver(o, j) {
 			return o, nil
 		}
@@ -191,7 +191,7 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 	own := *p
 	own.Stderr = labeled{p.Stderr, cli.Printable(m.Name)}
 	if s.passesOver(o, j) {
-		note := cli.Printable(o.Found.Problems[0])
+		note := cli.Escaped(o.Found.Problems[0])
 		if j.List != nil {
 			own.Tell("%s\n", note)
 			return Reply{State: statusreport.Moved}, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/operators/schemaglob"
 	shellword "github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
@@ -21,11 +22,8 @@ var errNoSchema = fmt.Errorf("%w: the pattern matches no schema with outbox tabl
 
 // newTenantHint says how to add a tenant to an entry with this prefix. A shop file has no name for that tenant yet.
 func newTenantHint(prefix string) string {
-	command := "outbox migrate --dsn DSN --schema NAME"
-	if prefix != "" {
-		command += " --prefix " + shellword.Quote(prefix)
-	}
-	return "create a new tenant's tables with `" + command + "`"
+	place := shellword.Place{Flags: shellword.AnyDSN}
+	return "create a new tenant's tables with " + place.Command("migrate", "--schema NAME"+shellword.Selector(dialect.Tables{Prefix: prefix}), "NAME").String()
 }
 
 // Member is an outbox of a shop file, before it is opened.
@@ -41,8 +39,11 @@ type Member struct {
 
 // Place returns how a suggested command reaches m.
 func (s *Scope) Place(m Member) shellword.Place {
+	m.Tables.DSN = m.Server.DSN
 	place := m.Tables.Place(m.Server.Engine)
-	place.Flags = shellword.InShop(s.Config, m.Name)
+	if !m.Server.Engine.DependsOnFolder(m.Server.DSN) { // as one from a variable may
+		place.Flags = shellword.InShop(s.Config, m.Name)
+	}
 	return place
 }
 

@@ -14,6 +14,7 @@ import (
 
 // print writes r, which summarizes the outcomes in all.
 func (j Job) print(w io.Writer, r Reply, all []Outcome) error {
+	r.Text = cli.EscapedLines(r.Text) // but not the end, which may be a raw payload
 	if j.End != nil {
 		text, err := j.End(all)
 		if err != nil {
@@ -118,7 +119,7 @@ func (j Job) summary(all []Outcome, terminal bool) (rows [][]string, text string
 			if o.Failed() {
 				o.Text = o.err.Error()
 			}
-			o.Cells = append(slices.Repeat([]string{"-"}, len(j.Columns)), oneLine(o.Text))
+			o.Cells = append(slices.Repeat([]string{"-"}, len(j.Columns)), cli.Escaped(oneLine(o.Text)))
 		}
 		rows = append(rows, append([]string{o.name, cmp.Or(o.engine, "-"), o.State}, o.Cells...))
 	}
@@ -142,7 +143,7 @@ func verdict(all []Outcome, causes bool) (finding error) {
 		}
 		failed++
 		if causes && failed <= screenRows {
-			fmt.Fprintf(&details, "\n  %s (%s): %s: %s", cli.Printable(o.name), cmp.Or(o.engine, "-"), o.State, cli.Printable(oneLine(o.err.Error())))
+			fmt.Fprintf(&details, "\n  %s (%s): %s: %s", cli.Printable(o.name), cmp.Or(o.engine, "-"), o.State, cli.Escaped(oneLine(o.err.Error())))
 		}
 	}
 	if failed == 0 {

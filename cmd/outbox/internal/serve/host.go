@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/internal/engines/startup"
 	"github.com/outbox-suite/outbox/internal/helpers/secret"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/telemetry"
 	"github.com/outbox-suite/outbox/ui"
@@ -211,7 +212,7 @@ func (h *host) stopped(ctx context.Context, began time.Time, flags string) error
 	case errors.Is(cause, cli.ErrClosed), errors.Is(cause, broker.ErrItself):
 		return cause
 	case errors.Is(cause, errNotEmpty):
-		return fmt.Errorf("%w after %v: the log says what failed, `outbox status%s` what is left", errNotEmpty, h.Timeout, flags)
+		return fmt.Errorf("%w after %v: the log says what failed, %s what is left", errNotEmpty, h.Timeout, shell.Place{Flags: flags}.After("status"))
 	}
 	return nil
 }

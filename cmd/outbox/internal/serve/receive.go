@@ -86,7 +86,7 @@ func (r *receiving) open() (err error) {
 		return err
 	}
 	if _, err := r.Target.Engine(r.p); err != nil && r.Target.DSN == "" && r.p.Getenv("OUTBOX_CONFIG") != "" {
-		return cli.Usagef("%w; the receivers of a shop file run in `outbox relay --config`", err)
+		return cli.Usagef("%w; the receivers of a shop file run in outbox relay --config", err)
 	}
 	if r.source.NeedsName() && r.Consumer() == "" {
 		return cli.Usagef("the consumer has no name, so it could split the messages with another: give --name or --prefix, for example billing")
@@ -136,7 +136,7 @@ func (r *receiving) measure(site *site) error {
 }
 
 func (r *receiving) page(_ context.Context, cfg ui.Config) (webPage, error) {
-	cfg.Flags = r.o.Flags()
+	cfg.Flags = r.o.PageFlags()
 	page, err := ui.New(r.o.Outbox, cfg)
 	return page, cli.Usage(err)
 }

@@ -99,7 +99,7 @@ func (r *shopFleet) flags() string {
 	if r.ShopFile == "" {
 		return r.only.Flags()
 	}
-	return " --config " + shell.Quote(r.ShopFile)
+	return shell.Shop(r.ShopFile)
 }
 
 // connect checks the database of a relay without a shop file, as any relay does at its start.

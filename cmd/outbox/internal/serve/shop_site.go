@@ -59,7 +59,7 @@ func (r *shopFleet) page(ctx context.Context, cfg ui.Config) (page webPage, err 
 		page, r.closePage, err = shopPage(ctx, r.p, r.ShopFile, cfg)
 		return page, err
 	}
-	flags := cmp.Or(r.only.Flags(), "--prefix "+outbox.DefaultPrefix) // the page's default needs a shop file
+	flags := cmp.Or(r.only.PageFlags(), "--prefix "+outbox.DefaultPrefix) // the page's default needs a shop file
 	only := []ui.Member{{Name: r.file.Served[0].Name, Engine: r.only.Engine.Name, Outbox: r.only.Outbox, Flags: flags}}
 	page, err = ui.NewShop(func(context.Context) []ui.Member { return only }, cfg)
 	return page, cli.Usage(err)

@@ -117,7 +117,7 @@ func (s *single) measure(site *site) error {
 }
 
 func (s *single) page(_ context.Context, cfg ui.Config) (webPage, error) {
-	cfg.Flags = s.o.Flags()
+	cfg.Flags = s.o.PageFlags()
 	page, err := ui.New(s.o.Outbox, cfg)
 	return page, cli.Usage(err)
 }

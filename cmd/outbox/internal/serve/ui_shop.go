@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -117,8 +118,9 @@ func (l *pageList) refresh(ctx context.Context) {
 
 func (l *pageList) forPage(m scope.Member) ui.Member {
 	one := ui.Member{Name: m.Name, Engine: m.Server.Engine.Name, Err: cmp.Or(m.Err, m.Server.Exists())}
-	if l.scope.Config != l.p.Getenv("OUTBOX_CONFIG") { // otherwise operators have that variable too, perhaps with another path
-		one.Flags = l.scope.Place(m).Flags
+	// Operators have OUTBOX_CONFIG too, perhaps with another path. A relative one works only in this folder.
+	if l.scope.Config != l.p.Getenv("OUTBOX_CONFIG") || !filepath.IsAbs(l.scope.Config) || m.Server.Engine.DependsOnFolder(m.Server.DSN) {
+		one.Flags = m.Server.Engine.PageFlags(l.scope.Place(m))
 	}
 	if one.Err != nil {
 		return one

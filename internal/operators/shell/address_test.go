@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -14,7 +15,11 @@ func TestAddress(t *testing.T) {
 		{Address("`outbox migrate`", tables), tables, "`outbox migrate" + tables + "`"},
 		{Address("`outbox migrate`", tables), shop, "`outbox migrate" + shop + "`"},
 		{"`outbox schema --grants --prefix billing`", shop, "`outbox schema --grants --prefix billing`"},
-		{"`outbox migrate --dsn DSN --schema NAME`", tables, "`outbox migrate --dsn DSN --schema NAME`"},
+		{"`outbox migrate --dsn sqlite:/a.db`", tables, "`outbox migrate --dsn sqlite:/a.db`"},
+		{`topic "a\" ` + "`outbox status`" + `": ` + "`outbox status`", shop, `topic "a\" ` + "`outbox status`" + `": ` + "`outbox status" + shop + "`"},
+		{Suggest("pause", "--topic "+Quote("--dsn")+" --type "+Quote("a` --prefix b")), shop, "`outbox pause --topic '--dsn' --type 'a'$'\\x60'' --prefix b'" + shop + "`"},
+		{"the broker says `outbox discard --all`", shop, "the broker says `outbox discard --all`"},
+		{"run `outbox migrate`.", AnyDSN, "run outbox migrate --dsn DSN (fill in DSN)."},
 		{"`outbox help`, and the outbox status", tables, "`outbox help`, and the outbox status"},
 	} {
 		if got := Address(c.text, c.flags); got != c.want {
@@ -29,10 +34,7 @@ func TestPlaceAddress(t *testing.T) {
 	for _, c := range []struct{ flags, command, want string }{
 		{shop, "outbox status --prefix billing", "outbox status" + shop},
 		{shop, "outbox schema --grants", "outbox schema --grants --prefix billing --engine mysql"},
-		{shop, "outbox move --to DSN", "outbox move --to DSN --prefix billing --from DSN"},
-		{shop, "outbox migrate --dsn DSN --schema NAME", "outbox migrate --dsn DSN --schema NAME"},
 		{dsn, "outbox status --prefix billing", "outbox status" + dsn},
-		{dsn, "outbox move --to DSN", "outbox move --to DSN --prefix billing --from DSN"},
 		{Selector(tables), "outbox schema --grants", "outbox schema --grants --prefix billing"},
 	} {
 		place := Place{Engine: "mysql", Tables: tables, Flags: c.flags}
@@ -40,5 +42,12 @@ func TestPlaceAddress(t *testing.T) {
 		if twice := place.Address(once); once != "`"+c.want+"`" || twice != once {
 			t.Errorf("%q with %q gives %s and then %s, want %s", c.command, c.flags, once, twice, c.want)
 		}
+	}
+}
+
+func TestRewordSparesValuesAndCommands(t *testing.T) {
+	const rest = ` "relay": ` + "`outbox pause --topic relay`"
+	if got := Reword("relay"+rest, strings.NewReplacer("relay", "instance")); got != "instance"+rest {
+		t.Errorf("got %s", got)
 	}
 }
