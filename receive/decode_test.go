@@ -211,19 +211,22 @@ func TestLargeMessageIsKeptInPartsAndHoldsItsKey(t *testing.T) {
 	if got := f.drain(); len(got) != 1 || got[0].Key != "other" {
 		t.Errorf("got %+v, want only the other key", got)
 	}
-	parts := make([][]byte, 3)
-	for i := range parts {
-		dead := f.dead()
-		if want := fmt.Sprintf("(part %d of 3)", i+1); len(dead) != 1 || !strings.HasSuffix(dead[0].Reason, want) || dead[0].Key.V != "k" {
-			t.Fatalf("got the dead messages %+v, want %s with its key", dead, want)
-		}
-		parts[i] = f.payload(dead[0].ID)
-		_, err := f.o.Discard(t.Context(), outbox.Filter{All: true}, 0)
-		f.must(err)
-		f.drain()
+	waiting, err := f.o.Parked(t.Context(), outbox.Filter{Key: "k"}, 0, 9)
+	f.must(err)
+	if dead := f.dead(); len(waiting) != 4 || len(dead) != 1 || !strings.HasSuffix(dead[0].Reason, "(part 1 of 3)") {
+		t.Fatalf("got %+v, want the first part dead, and two more parts and a message behind it", waiting)
 	}
-	if !bytes.Equal(bytes.Join(parts, nil), large.Payload) {
+	var whole []byte
+	for _, part := range waiting[:3] {
+		whole = append(whole, f.payload(part.ID)...)
+	}
+	if !bytes.Equal(whole, large.Payload) {
 		t.Error("the parts do not add up to the payload")
+	}
+	_, err = f.o.Discard(t.Context(), outbox.Filter{All: true}, 0)
+	f.must(err)
+	if got := f.drain(); len(got) != 1 || got[0].Key != "k" {
+		t.Errorf("after one discard, got %+v, want the key's next message", got)
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/operators/schemaglob"
 	shellword "github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
@@ -23,7 +22,8 @@ var errNoSchema = fmt.Errorf("%w: the pattern matches no schema with outbox tabl
 // newTenantHint says how to add a tenant to an entry with this prefix. A shop file has no name for that tenant yet.
 func newTenantHint(prefix string) string {
 	place := shellword.Place{Flags: shellword.AnyDSN}
-	return "create a new tenant's tables with " + place.Command("migrate", "--schema NAME"+shellword.Selector(dialect.Tables{Prefix: prefix}), "NAME").String()
+	place.Tables.Prefix = prefix
+	return "create a new tenant's tables with " + place.Command("migrate", "--schema NAME"+shellword.Selector(place.Tables), "NAME").String()
 }
 
 // Member is an outbox of a shop file, before it is opened.
