@@ -76,12 +76,13 @@ func (st style) looks(s string, yield func(rune, look)) {
 		if after, size = utf8.DecodeRuneInString(s[i+size:]); size == 0 {
 			after = 0
 		}
-		if unicode.Is(unicode.Zs, r) {
+		switch {
+		case unicode.Is(unicode.Zs, r):
 			yield(r, st.lookOfSpace(before, r, after))
-		} else if st.shows(before, r, after, rightToLeft) && (r != markStart || !leadingMark.MatchString(s[i:])) {
-			yield(r, asItIs)
-		} else {
+		case r == markStart && leadingMark.MatchString(s[i:]), !st.shows(before, r, after, rightToLeft):
 			yield(r, marked)
+		default:
+			yield(r, asItIs)
 		}
 		before = r
 	}

@@ -49,10 +49,11 @@ func TestShownNamesReadBack(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	parts := []string{"a", " ", "\u00a0", "\n", "\r", "‹", "›", "CR", "U+0041", "U+", "\u200c", "م", "<", "&amp;", "\U000e0041"}
 	for range 5000 {
-		var s string
+		var b strings.Builder
 		for range random.IntN(7) {
-			s += parts[random.IntN(len(parts))]
+			b.WriteString(parts[random.IntN(len(parts))])
 		}
+		s := b.String()
 		if got := ui.Unmarked(ui.Shown(ui.Exact(s))); got != s {
 			t.Fatalf("%q is shown as %s, which reads as %q", s, ui.Exact(s), got)
 		}

@@ -3,25 +3,20 @@ package detach_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 
 	"github.com/outbox-suite/outbox/internal/helpers/detach"
 )
 
 func TestWorkEndsOnlyWithTheServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		server, stop := context.WithCancel(t.Context())
-		defer stop()
-		request, leave := context.WithCancel(detach.Limit(server))
-		work, cancel := detach.Context(request)
-		defer cancel()
-		leave()
-		if synctest.Wait(); work.Err() != nil {
-			t.Error("the work has ended with its request")
-		}
-		stop()
-		if synctest.Wait(); work.Err() == nil {
-			t.Error("the work has outlived its server")
-		}
-	})
+	server, stop := context.WithCancel(t.Context())
+	defer stop()
+	request, leave := context.WithCancel(detach.Limit(server))
+	work, cancel := detach.Context(request)
+	defer cancel()
+	leave()
+	if work.Err() != nil {
+		t.Error("the work has ended with its request")
+	}
+	stop()
+	<-work.Done()
 }

@@ -89,7 +89,7 @@ func (f *Fixture) interruptibles(key string) []interruptible {
 			s, err := choose(box, messages)
 			f.OK(err)
 			return func(ctx context.Context) (int, error) {
-				defer s.Close() //nolint:errcheck // it has no file
+				defer s.Close()
 				n, err := p.Apply(ctx, s)
 				f.Is("the progress at the end", s.Changed(), n)
 				return n, err
