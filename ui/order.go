@@ -56,7 +56,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Connection", "close") // or the browser's next request would wait for this one
 		w.Header().Set("Content-Length", "0")
 		http.Redirect(w, r, o.ticket.path(), http.StatusSeeOther) //nolint:gosec // the page has made this path
-		_ = http.NewResponseController(w).Flush() // without that, the answer only comes later
+		_ = http.NewResponseController(w).Flush()                 // without that, the answer only comes later
 	})
 	defer answer()
 	if o.stage == asked {
