@@ -7,6 +7,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // Parked is a parked message as an operator sees it.
@@ -32,16 +33,7 @@ func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) (
 	if limit < 1 {
 		return nil, fmt.Errorf("parked: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0", limit)})
 	}
-	if f.IsEmpty() {
-		f.All = true
-	}
-	// Since and Until bound only done messages. Alone they are refused, because the list would have everything.
-	unbounded := f
-	unbounded.Since, unbounded.Until = 0, 0
-	if !unbounded.IsEmpty() {
-		f = unbounded
-	}
-	d, err := f.forWaiting(false)
+	d, err := f.forList()
 	if err != nil {
 		return nil, fmt.Errorf("parked: %w", err)
 	}
@@ -58,4 +50,28 @@ func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) (
 		return len(page), nil
 	})
 	return list, o.wrap("parked", err)
+}
+
+// CountParked counts the messages that [Outbox.Parked] would list, up to limit (0 means all).
+func (o *Outbox) CountParked(ctx context.Context, f Filter, limit int) (int, error) {
+	d, err := f.forList()
+	if err != nil {
+		return 0, fmt.Errorf("parked: %w", err)
+	}
+	n, err := o.source().CountParked(ctx, d, limit)
+	return n, o.wrap("parked", err)
+}
+
+// forList resolves f for a list of parked messages.
+func (f Filter) forList() (selection.Filter, error) {
+	if f.IsEmpty() {
+		f.All = true
+	}
+	// Since and Until bound only done messages. Alone they are refused, because the list would have everything.
+	unbounded := f
+	unbounded.Since, unbounded.Until = 0, 0
+	if !unbounded.IsEmpty() {
+		f = unbounded
+	}
+	return f.forWaiting(false)
 }

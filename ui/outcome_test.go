@@ -3,6 +3,7 @@ package ui_test
 import (
 	"html"
 	"net/http"
+	"strconv"
 	"testing"
 
 	"github.com/outbox-suite/outbox"
@@ -34,8 +35,19 @@ func TestOversizedMessageIsOnlyDiscarded(t *testing.T) {
 	if status, _, _ := c.ask(http.MethodGet, "/parked/1/edit", ""); status != http.StatusBadRequest {
 		t.Errorf("the form of an edit has the status %d, want 400", status)
 	}
+	uitest.Put(t, box, message("k")) // the discard would release it
 	_, text := c.order("discard", "state=dead&id="+id)
-	c.sees(text, "Discard 3 messages?", "2 further parts")
+	c.misses(text, "outbox edit")
+	c.sees(text, "Discard 3 messages?", "2 further parts", "releases 1 newer message")
+
+	var garbage uitest.Source
+	for n := range 30 {
+		garbage.Bodies = append(garbage.Bodies, strconv.Itoa(n))
+	}
+	uitest.Receive(t, box, "east", garbage)()
+	uitest.Handle(t, box, false)
+	c.sees(c.get("/parked?state=dead"), `"total">31<`) // a list's count is not a discard's
+	c.sees(c.get("/parked"), `"total">34<`)
 }
 
 func TestReasonsTellTypesApart(t *testing.T) {

@@ -120,6 +120,9 @@ func setTimes(f *outbox.Filter, q url.Values) (err error) {
 func boundOf(field, value string) (age time.Duration, at time.Time, err error) {
 	if !strings.Contains(value, ":") {
 		age, err = durationOf(field, value)
+		if err != nil {
+			err = unreadable(field, "Give an age above 0 such as 2h30m, or a time such as 2030-01-31 15:04:05.")
+		}
 		return age, at, err
 	}
 	if at, err = timestamp.Parse(value + " UTC"); err == nil { // as the page shows times

@@ -492,3 +492,20 @@ func TestSuggestionsOfARelay(t *testing.T) {
 		t.Errorf("the page's command needs a shop file:\n%s", page)
 	}
 }
+
+// The reader's shell has the prefix of another outbox in the same database.
+func TestPagesCommandIgnoresTheShellsPrefix(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a")
+	s.Refuse()
+	s.OK("", "migrate", "--prefix", "billing")
+	s.Env["OUTBOX_UI_TOKEN"] = uitest.Token
+	p := s.Start(nil, nil, "ui", "--listen", "127.0.0.1:0")
+	lines := suggested(onPage, pageText(t, pageURL(p)+"/act/discard?state=dead"))
+	p.Stop()
+	s.Env["OUTBOX_PREFIX"] = "billing"
+	if len(lines) != 1 {
+		t.Fatalf("the page suggests %q, want one command", lines)
+	}
+	shows(t, paste(s, lines[0]), "1 message discarded")
+}

@@ -34,6 +34,19 @@ func (s *Source) ListParked(ctx context.Context, f Filter, after int64, limit in
 	return s.appendParked(ctx, list, f.Filter, matches)
 }
 
+// CountParked counts the parked messages that match f, up to limit (0 means all). It reads no payload.
+func (s *Source) CountParked(ctx context.Context, f Filter, limit int) (n int, _ error) {
+	begun, err := s.tables.Now(ctx)
+	if err != nil {
+		return 0, err
+	}
+	err = s.walk(ctx, f, begun, 0, func(*Row) bool {
+		n++
+		return n != limit
+	})
+	return n, stopped(err)
+}
+
 // appendParked appends the whole messages of the rows that still match f. It takes one read, unless other messages
 // have the same ids.
 func (s *Source) appendParked(ctx context.Context, list []dialect.Parked, f dialect.Filter, rows []Row) ([]dialect.Parked, error) {

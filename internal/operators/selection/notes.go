@@ -41,10 +41,13 @@ func (c *Counts) WaitingNotes() (notes Notes) {
 	return notes
 }
 
-// DiscardNotes returns the further notes of a discard.
-func (o Order) DiscardNotes() (notes Notes) {
-	notes.Count(o.Released, "newer message", "this releases %s of the same keys, and no undo or corrected copy can precede one that is delivered: "+
-		"outbox edit, with a message's id, corrects its payload in its place")
+// DiscardNotes returns the further notes of a discard with these counts.
+func (o Order) DiscardNotes(c *Counts) (notes Notes) {
+	advice := ": outbox edit, with a message's id, corrects its payload in its place"
+	if c.Final == c.Len {
+		advice = ""
+	}
+	notes.Count(o.Released, "newer message", "this releases %s of the same keys, and no undo or corrected copy can precede one that is delivered"+advice)
 	if o.Doubt != "" {
 		notes = append(notes, "cannot know how many newer messages this releases in all, because "+o.Doubt)
 	}

@@ -30,6 +30,8 @@ type Counts struct {
 	Losses int
 	// OtherParts counts the parts of oversized messages that a discard takes although they do not match its filter.
 	OtherParts int
+	// Final counts the messages that no edit can help.
+	Final int
 	// Spared counts the messages that match the filter, but are not in the set.
 	Spared Spared
 }
@@ -68,6 +70,7 @@ type entry struct {
 	CameDue          bool
 	Paused, Loss     bool
 	Placed           bool // it has a place in a key
+	Final            bool // see [frozen.Letter]
 }
 
 // A rank orders entries.
@@ -110,7 +113,7 @@ func (s *Set) add(r *Row, at rank) {
 	e := entry{Rank: at, ID: r.ID, Seq: r.Seq, Created: r.Created, At: r.At, State: int8(slices.Index(states, r.State))} //nolint:gosec // there are few states
 	e.KeyHash = r.KeyHash
 	e.Placed = r.Key.Valid && r.Seq != 0
-	e.Loss = r.Loss
+	e.Loss, e.Final = r.Loss, r.Letter.Final
 	if r.State == dialect.Discarded && r.Seq == 0 && !r.Loss {
 		e.Delayed = r.Due > r.Now
 		e.CameDue = r.Key.Valid && r.Due != 0 && !e.Delayed
@@ -134,6 +137,9 @@ func (s *Set) count() error {
 			s.IDs = nil
 		}
 		s.States[states[e.State]]++
+		if e.Final {
+			s.Final++
+		}
 		if e.Delayed {
 			s.Delayed++
 		}

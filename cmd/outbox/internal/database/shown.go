@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/engines/login"
 	shellword "github.com/outbox-suite/outbox/internal/operators/shell"
 )
@@ -60,9 +61,16 @@ func (e Engine) DependsOnFolder(dsn string) bool {
 }
 
 // PageFlags returns the flags of place for the web page, which shows no server's DSN. Its readers may have no login there.
+// It names even the default prefix, because their shells may have another in OUTBOX_PREFIX.
 func (e Engine) PageFlags(place shellword.Place) string {
-	if e.File == nil && strings.HasPrefix(place.Flags, " --dsn ") {
-		return shellword.AnyDSN + shellword.Selector(place.Tables)
+	flags := place.Flags
+	if e.File == nil && strings.HasPrefix(flags, " --dsn ") {
+		flags = shellword.AnyDSN + shellword.Selector(place.Tables)
 	}
-	return place.Flags
+	const standard = " --prefix " + outbox.DefaultPrefix
+	isStandard := place.Tables.Prefix == "" || place.Tables.Prefix == outbox.DefaultPrefix
+	if isStandard && !strings.HasPrefix(flags, " --config ") && !strings.HasSuffix(flags, standard) {
+		flags += standard
+	}
+	return flags
 }

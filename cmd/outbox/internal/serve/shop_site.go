@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	exporter "go.opentelemetry.io/otel/exporters/prometheus"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
@@ -59,8 +58,7 @@ func (r *shopFleet) page(ctx context.Context, cfg ui.Config) (page webPage, err 
 		page, r.closePage, err = shopPage(ctx, r.p, r.ShopFile, cfg)
 		return page, err
 	}
-	flags := cmp.Or(r.only.PageFlags(), "--prefix "+outbox.DefaultPrefix) // the page's default needs a shop file
-	only := []ui.Member{{Name: r.file.Served[0].Name, Engine: r.only.Engine.Name, Outbox: r.only.Outbox, Flags: flags}}
+	only := []ui.Member{{Name: r.file.Served[0].Name, Engine: r.only.Engine.Name, Outbox: r.only.Outbox, Flags: r.only.PageFlags()}}
 	page, err = ui.NewShop(func(context.Context) []ui.Member { return only }, cfg)
 	return page, cli.Usage(err)
 }
