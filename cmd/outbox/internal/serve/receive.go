@@ -105,7 +105,7 @@ func (r *receiving) open() (err error) {
 	if r.Connections > 0 {
 		r.o.Limit(r.Connections)
 	}
-	r.Receive.Owner, r.Receive.Logger = r.Relay.Owner, r.logger
+	r.Receive.Owner, r.Receive.Logger = r.Relay.Owner, advising(r.logger, r.o.Place())
 	_, err = receive.New(r.o.Outbox, r.Receive)
 	return err
 }

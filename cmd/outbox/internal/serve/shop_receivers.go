@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/telemetry"
 )
@@ -84,7 +85,7 @@ func (r *shopFleet) receive(ctx context.Context, in *intake, log *slog.Logger) e
 		return err
 	}
 	cfg := e.Receive
-	cfg.Owner, cfg.Logger = r.Relay.Owner, log
+	cfg.Owner, cfg.Logger = r.Relay.Owner, advising(log, shell.Place{Flags: shell.InShop(r.ShopFile, e.Name)})
 	receiver, err := receive.New(o.Outbox, cfg)
 	if err != nil {
 		return err
