@@ -21,7 +21,7 @@ type mark struct {
 	stream int64  // when the stream was created
 	pulled uint64 // the last sequence that the durable has delivered to one of the consumer's instances
 	peak   uint64 // the sequence from which an operator has rewound the consumer
-	tag    string // names the filter by which the consumer has come to seq; "" if that is unknown
+	tag    string // names the filter that was in use at seq; "" if unknown
 	// direct is the sequence up to which the durable may have gone by another filter. So its messages are read from the stream.
 	direct uint64
 }

@@ -71,7 +71,7 @@ func (i *interrupter) arm(how interruption, n int, cancel func()) (hit bool) {
 	return hit
 }
 
-// An interruptible is an action on two messages in different lanes, one of which has a key.
+// An interruptible is an action to interrupt. It works on the messages of [Fixture.twoMessages].
 type interruptible struct {
 	name string
 	from string // the messages' state

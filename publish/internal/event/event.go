@@ -34,9 +34,8 @@ func DuplicateID(m *relay.Message) string {
 	return m.ID.String() + "-replay-" + strconv.Itoa(m.Replay)
 }
 
-// BrokerID returns the id by which a broker drops duplicates: the [DuplicateID], and a hash of the event's source, its
-// topic and its destination. Tenants may use one id, and a broker remembers ids for a whole stream or queue, or passes
-// them on to the next. The argument source is the publisher's own.
+// BrokerID returns the id by which a broker drops duplicates. It adds a hash of the source, topic and destination to
+// the [DuplicateID], because tenants may share an id and a stream. The argument source applies if m has none.
 func BrokerID(source, destination string, m *relay.Message) string {
 	scope := sha256.Sum256([]byte(strings.Join([]string{cmp.Or(m.Source, source), m.Prefix, m.Topic, destination}, "\x00")))
 	return DuplicateID(m) + "-" + hex.EncodeToString(scope[:8])
