@@ -84,7 +84,7 @@ package outbox
 //   - filter.go validates a filter, and converts it for internal/operators/selection.
 //   - repair.go requeues and discards messages, and replay.go replays them or undoes a discard. Both yield the type in
 //     selection.go, and internal/operators/selection decides what it holds.
-//   - edit.go selects edits, and editor.go checks and makes each.
+//   - edit.go selects edits, and editor.go checks and makes them in batches.
 //   - purge.go removes old messages, and erases a key.
 //   - control.go sets pauses, rate limits and TTLs, which internal/operators/control stores. relays.go lists the
 //     relays, and obedience.go awaits them.

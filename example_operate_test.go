@@ -44,22 +44,12 @@ func requeueOrders(ctx context.Context, box *outbox.Outbox) (int, error) {
 	return operator.Requeue(ctx, outbox.Filter{Topic: "orders"}, 0) // 0 means no limit
 }
 
-func listOrders(ctx context.Context, box *outbox.Outbox, review func(uuid.UUID, []byte)) error {
+func listOrders(ctx context.Context, box *outbox.Outbox, review func(uuid.UUID, []byte) error) error {
 	filter := outbox.Filter{Topic: "orders", Since: 12 * time.Hour}
-	opts := outbox.FindOptions{Limit: 100, Payload: true}
-	for {
-		page, next, err := box.FindPublished(ctx, filter, opts)
-		if err != nil {
-			return err
-		}
-		for _, m := range page {
-			review(m.ID, m.Payload)
-		}
-		if next == "" {
-			return nil
-		}
-		opts.After = next
-	}
+	_, err := box.WalkPublished(ctx, filter, outbox.FindOptions{Payload: true}, func(m outbox.PublishedMessage) error {
+		return review(m.ID, m.Payload)
+	})
+	return err
 }
 
 func TestListOrders(t *testing.T) {
@@ -70,7 +60,10 @@ func TestListOrders(t *testing.T) {
 	}
 	deliver(t.Context(), box, func(relay.Message) error { return nil })
 	var b strings.Builder
-	err := listOrders(t.Context(), box, func(_ uuid.UUID, payload []byte) { b.Write(payload) })
+	err := listOrders(t.Context(), box, func(_ uuid.UUID, payload []byte) error {
+		_, err := b.Write(payload)
+		return err
+	})
 	if n := strings.Count(b.String(), "{}"); n != 101 || err != nil {
 		t.Errorf("listOrders found %d payloads and returned %v, want 101", n, err)
 	}

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -50,6 +51,25 @@ func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) (
 		return len(page), nil
 	})
 	return list, o.wrap("parked", err)
+}
+
+// WalkParked is like [Outbox.Parked], but passes each message to visit, as [Outbox.WalkPublished] does.
+// A limit of 0 means all that were enqueued before the call.
+func (o *Outbox) WalkParked(ctx context.Context, f Filter, after int64, limit int, visit func(Parked) error) error {
+	d, err := f.forList()
+	if limit < 0 {
+		err = negativeLimit(limit)
+	}
+	if err != nil {
+		return fmt.Errorf("parked: %w", err)
+	}
+	var stop error
+	err = o.source().WalkParked(ctx, d, after, limit, func(p Parked) error {
+		frozen.DecodeParked(&p)
+		stop = visit(p)
+		return stop
+	})
+	return cmp.Or(stop, o.wrap("parked", err))
 }
 
 // CountParked counts the messages that [Outbox.Parked] would list, up to limit (0 means all).

@@ -83,6 +83,7 @@ type Order struct {
 	OvertakenKeys int
 	// Incomplete reports whether the count may be too low, as when relays keep no published messages.
 	// A discard or a replay also stops counting at 100,000 keys, 200,000 ready messages or 1,000,000 done ones.
+	// A replay of published messages by id stops at 200 ready or done ones for each message.
 	Incomplete bool
 }
 

@@ -97,7 +97,7 @@ func (o *Outbox) OnWake(wake func()) (stop func()) {
 }
 
 // OnWakeLanes is [Outbox.OnWake] with the lanes that have new ready messages. The list is
-// empty if they are unknown, and may repeat a lane. The rules for wake are the same, and it must
+// empty if they are unknown or thousands of messages are new, and may repeat a lane. The rules for wake are the same, and it must
 // not change or keep the list. To wake a relay that was made from another Outbox, pass its
 // method WakeLanes.
 func (o *Outbox) OnWakeLanes(wake func(lanes []int)) (stop func()) {

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -62,6 +63,7 @@ func TestWakeNamesLanes(t *testing.T) {
 		{"a rollback", inTx(errUndo, keyed("b")), nil},
 		{"a commit", inTx(nil, keyed("a")), [][]int{{a}}},
 		{"several calls", inTx(nil, keyed("b"), keyed("a"), keyed("b")), [][]int{{b, a, b}}},
+		{"very many messages", inTx(nil, slices.Repeat([]outbox.Message{keyed("a")}, 4097)...), [][]int{{}}},
 		{"no message", inTx(nil), [][]int{{}}},
 		{"a delayed message", inTx(nil, keyed("a"), delayed, keyed("b")), [][]int{{}}},
 	} {

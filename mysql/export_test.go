@@ -25,7 +25,7 @@ func Rendered(s dialect.Store) string {
 		case v.Field(i).Kind() == reflect.String:
 			l.Add(name, v.Field(i).String())
 		default:
-			q := sqlstore.Filtered{Head: v.Field(i).Field(0).String(), Tail: v.Field(i).Field(1).String()}
+			q := sqlstore.Filtered{Head: v.Field(i).Field(0).String(), Tail: v.Field(i).Field(1).String(), HeadByID: v.Field(i).Field(2).String()}
 			switch name {
 			case "chooseReplay":
 				l.Add(name, q.With(done))

@@ -6,9 +6,9 @@ const epoch = `TIMESTAMP'1970-01-01 00:00:00'`
 // firstShelf is the start of shelf 0; see [dialect.ShelfStart].
 const firstShelf = `TIMESTAMP'2110-01-01 00:00:00'`
 
-// uncovered always holds. If its statistics show an empty table, MySQL scans all of an index that
-// has every column of a query with a range. A column outside the index prevents that.
-const uncovered = `p.attempts >= 0`
+// uncovered holds for every parked and done row. If its statistics show an empty table, MySQL scans all of
+// an index that has every column of a query with a range. A column outside the index prevents that.
+const uncovered = `attempts >= 0`
 
 // Lists.
 const (

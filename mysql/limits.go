@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/outbox-suite/outbox/internal/engines/pool"
 	"github.com/outbox-suite/outbox/internal/handling"
 )
 
@@ -170,6 +171,10 @@ func (c *fitted) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx,
 func (c *fitted) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
 	if err := c.grow(ctx); err != nil {
 		return nil, err
+	}
+	if c.limits.read && pool.IsDDL(query) {
+		defer func(usual time.Duration) { c.config.ReadTimeout = usual }(c.config.ReadTimeout)
+		c.config.ReadTimeout = longestLimit // with 0, the driver would keep the last deadline
 	}
 	return c.driverConn.ExecContext(ctx, query, args)
 }

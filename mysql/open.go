@@ -33,7 +33,7 @@ const poolSize = 20
 // reading, lock waits shorter than those, the server's max_allowed_packet, and
 // interpolateParams. A wait_timeout of 30 seconds frees the locks of a client that the network has cut off.
 // Set a longer one if your transactions pause for longer. For a consumer's handler, these
-// defaults grow to fit its timeout.
+// defaults grow to fit its timeout. The default for reading does not apply to CREATE, ALTER and DROP.
 //
 // The driver cannot escape arguments in GBK, Big5, SJIS and their relatives. So the pool asks each new connection for
 // its character set. If that is unsafe or unknown, the connection uses prepared statements, even with

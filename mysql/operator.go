@@ -59,7 +59,7 @@ SELECT ` + parkedColumns + `,
     p.state, p.blocking, COALESCE(p.reason, ''),
     TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.available_at),
     TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, p.parked_at)
-FROM {parked} AS p
+FROM ` + filteredParked + `
 WHERE p.pos > ?{filter}
 ORDER BY p.pos
 LIMIT ?`

@@ -50,6 +50,11 @@ func (s *store) PartitionDone(ctx context.Context, db dialect.DB) (did bool, err
 const tableExistsSQL = `
 SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ?`
 
+const storedColumnsSQL = `
+-- Lists the columns that a copy must write. A user may have added invisible ones, which * omits, and generated ones.
+SELECT column_name FROM information_schema.columns
+WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ? AND COALESCE(generation_expression, '') = ''`
+
 // partitionDone does not convert the table in place: EXCHANGE PARTITION misplaces concurrent rows, and PARTITION BY
 // blocks settles.
 func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err error) {
@@ -84,6 +89,13 @@ func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err er
 			}
 		}
 	}
+	columns, err := sqlstore.Query(ctx, tx, sqlstore.One[string], storedColumnsSQL, s.schema(), bare)
+	if err != nil {
+		return false, err
+	}
+	for i, name := range columns {
+		columns[i] = quote(name)
+	}
 	var size batchsize.Size
 	for {
 		var some bool
@@ -93,7 +105,7 @@ func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err er
 		if !some {
 			return true, sqlstore.Exec(ctx, tx, "DROP TABLE "+before)
 		}
-		if err := size.Do(ctx, s, movedRows, func(n int) error { return moveDone(ctx, tx, before, done, n) }); err != nil {
+		if err := size.Do(ctx, s, movedRows, func(n int) error { return moveDone(ctx, tx, before, done, strings.Join(columns, ", "), n) }); err != nil {
 			return false, err
 		}
 	}
@@ -101,10 +113,10 @@ func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err er
 
 // moveDone moves the oldest n rows in a transaction of their own, since DDL has ended tx. Nobody else changes the
 // source table.
-func moveDone(ctx context.Context, tx *sql.Tx, from, to string, n int) error {
+func moveDone(ctx context.Context, tx *sql.Tx, from, to, columns string, n int) error {
 	for _, text := range []string{
 		"START TRANSACTION",
-		fmt.Sprintf("INSERT INTO %s SELECT * FROM %s ORDER BY done_at, pos LIMIT %d", to, from, n), //nolint:unqueryvet // one was made LIKE the other
+		fmt.Sprintf("INSERT INTO %s (%s) SELECT %[2]s FROM %s ORDER BY done_at, pos LIMIT %d", to, columns, from, n),
 		fmt.Sprintf("DELETE FROM %s ORDER BY done_at, pos LIMIT %d", from, n),
 		"COMMIT",
 	} {

@@ -12,7 +12,7 @@ import (
 const choosePurgeSQL = `
 -- Locks the oldest done rows.
 SELECT TIMESTAMPDIFF(MICROSECOND, d.done_at, ` + farAhead + `), d.pos FROM {done} AS d FORCE INDEX (PRIMARY)
-WHERE d.done_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND
+WHERE d.done_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND AND d.` + uncovered + `
 ORDER BY d.done_at, d.pos
 LIMIT ?
 FOR UPDATE SKIP LOCKED`
@@ -32,7 +32,7 @@ const purgeableSQL = `
 -- Counts the oldest done rows, up to the limit.
 SELECT COUNT(*) FROM (
     SELECT 1 FROM {done} AS d FORCE INDEX (PRIMARY)
-    WHERE d.done_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND
+    WHERE d.done_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND AND d.` + uncovered + `
     LIMIT ?) AS c`
 
 func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {

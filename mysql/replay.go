@@ -26,7 +26,7 @@ const chooseReplaySQL = `
 SELECT TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, d.done_at), d.pos,
     (SELECT 1 FROM {ready} AS r FORCE INDEX ({name:id}) WHERE r.id = d.id LIMIT 1) IS NOT NULL
  OR (SELECT 1 FROM {parked} AS p FORCE INDEX ({name:parked_id}) WHERE p.id = d.id LIMIT 1) IS NOT NULL
-FROM {done} AS d
+FROM {done} AS d[ids: FORCE INDEX ({name:done_id})]
 WHERE d.done_at >= ` + epoch + ` + INTERVAL ? MICROSECOND
   AND (d.done_at > ` + epoch + ` + INTERVAL ? MICROSECOND OR d.pos > ?)
   AND d.done_at < ` + epoch + ` + INTERVAL ? MICROSECOND

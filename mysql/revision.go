@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -20,12 +21,18 @@ var _ dialect.Reviser = (*store)(nil)
 // key's last one minus an offset.
 const revisedRow = `(?, ?, ?, ?, ?, ?, ?, ?, ?, (SELECT k.revision FROM {revision} AS k WHERE k.key_hash = ? AND k.{key} = ?) - ?, ?)`
 
+// fewMessages is the most messages for which a subquery in each row costs less than a read of the revisions.
+const fewMessages = 8
+
 // Revise usually takes one statement to raise the revisions and one to insert. A run that specifies its first revision
-// takes one more, or two for a new key.
+// takes one more, or two for a new key. More than a few messages take three statements for each thousand, if tx can read.
 func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Message, runs []dialect.Run) (*dialect.Refusal, error) {
 	most, err := statementBytes(ctx, tx, messages)
 	if err != nil {
 		return nil, err
+	}
+	if q, reads := tx.(sqlstore.Querier); reads && len(messages) > fewMessages {
+		return s.reviseMany(ctx, tx, q, messages, runs, most)
 	}
 	if refusal, err := s.count(ctx, tx, runs); err != nil || refusal != nil {
 		return refusal, err
@@ -44,23 +51,57 @@ func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 	return nil, s.send(ctx, tx, &b, s.sql.insert, s.sql.revised)
 }
 
-const giveBackSQL = `
-UPDATE {revision} SET revision = revision - ? WHERE key_hash = ? AND {key} = ?`
+const raisedSQL = `
+-- Reads rows that this transaction has locked. Without FOR UPDATE, it could start the transaction's snapshot.
+-- MySQL refuses to lock the list, and MariaDB does not know OF.
+SELECT k.{key}, k.revision
+FROM JSON_TABLE(?, '$[*]' COLUMNS (key_hash BIGINT PATH '$[0]', hex_key VARCHAR(1024) PATH '$[1]')) AS n
+STRAIGHT_JOIN {revision} AS k FORCE INDEX (PRIMARY) ON k.key_hash = n.key_hash AND k.{key} = UNHEX(n.hex_key)
+FOR UPDATE /*!80000 OF k */`
+
+// reviseMany raises the revisions, reads them back, and inserts the messages with their numbers. q is tx.
+func (s *store) reviseMany(ctx context.Context, tx dialect.Tx, q sqlstore.Querier, messages []dialect.Message, runs []dialect.Run, most int) (*dialect.Refusal, error) {
+	if err := s.add(ctx, tx, runs, nextRevisionEnd); err != nil {
+		return nil, err
+	}
+	last := make(map[string]int64, len(runs))
+	for part := range slices.Chunk(runs, maxRows) {
+		keys := make([][2]any, len(part))
+		for i := range part {
+			keys[i] = [2]any{part[i].KeyHash, sqlstore.Hex(part[i].Key)}
+		}
+		rows, err := sqlstore.Query(ctx, q, sqlstore.KeyRevisionColumns, s.sql.raised, sqlstore.JSON(keys))
+		if err != nil {
+			return nil, err
+		}
+		if len(rows) != len(part) {
+			return nil, fmt.Errorf("found the revisions of only %d of %d keys", len(rows), len(part))
+		}
+		for _, row := range rows {
+			last[string(row.Key)] = row.Revision
+		}
+	}
+	messages = slices.Clone(messages)
+	for _, run := range runs {
+		last[run.Key] -= int64(len(run.Messages)) // as before this call
+		for nth, i := range run.Messages {
+			messages[i].Revision = last[run.Key] + 1 + int64(nth)
+		}
+	}
+	if refusal := sqlstore.Refuse(runs, last); refusal != nil {
+		return refusal, s.add(ctx, tx, runs, giveBackEnd)
+	}
+	return nil, s.insert(ctx, tx, messages, most)
+}
 
 // count raises the keys' revisions in the order of runs.
 func (s *store) count(ctx context.Context, tx dialect.Tx, runs []dialect.Run) (*dialect.Refusal, error) {
-	given := func(r dialect.Run) bool { return r.First > 0 }
-	if !slices.ContainsFunc(runs, given) {
-		for part := range slices.Chunk(runs, maxRows) {
-			if err := s.next(ctx, tx, part); err != nil {
-				return nil, err
-			}
-		}
-		return nil, nil
+	if !sqlstore.AnyGiven(runs) {
+		return nil, s.add(ctx, tx, runs, nextRevisionEnd)
 	}
 	for i := range runs {
-		if !given(runs[i]) {
-			if err := s.next(ctx, tx, runs[i:i+1]); err != nil {
+		if runs[i].First == 0 {
+			if err := s.add(ctx, tx, runs[i:i+1], nextRevisionEnd); err != nil {
 				return nil, err
 			}
 			continue
@@ -72,18 +113,13 @@ func (s *store) count(ctx context.Context, tx dialect.Tx, runs []dialect.Run) (*
 		if refusal == nil {
 			continue
 		}
-		for _, run := range runs[:i] {
-			if _, err := tx.ExecContext(ctx, s.sql.giveBack, len(run.Messages), run.KeyHash, []byte(run.Key)); err != nil {
-				return nil, err
-			}
-		}
 		refusal.Run = i
-		return refusal, nil
+		return refusal, s.add(ctx, tx, runs[:i], giveBackEnd)
 	}
 	return nil, nil
 }
 
-// nextRevisionSQL is followed by one nextRevisionRow per key.
+// nextRevisionSQL is followed by one nextRevisionRow per key, and then by nextRevisionEnd. With giveBackEnd, it undoes that.
 const nextRevisionSQL = `
 -- Waits for other producers of these keys. Locks rows in list order.
 INSERT INTO {revision} (key_hash, {key}, revision)
@@ -93,16 +129,22 @@ const (
 	nextRevisionRow = `(?, ?, ?)`
 	nextRevisionEnd = `
 ON DUPLICATE KEY UPDATE revision = revision + VALUES(revision)`
+	giveBackEnd = `
+ON DUPLICATE KEY UPDATE revision = revision - VALUES(revision)`
 )
 
-// next raises the keys' revisions unconditionally.
-func (s *store) next(ctx context.Context, tx dialect.Tx, runs []dialect.Run) error {
-	var args []any
-	for i := range runs {
-		args = append(args, runs[i].KeyHash, []byte(runs[i].Key), len(runs[i].Messages))
+// add changes the keys' revisions unconditionally, by the numbers of their messages. end completes nextRevisionSQL.
+func (s *store) add(ctx context.Context, tx dialect.Tx, runs []dialect.Run, end string) error {
+	for part := range slices.Chunk(runs, maxRows) {
+		var args []any
+		for i := range part {
+			args = append(args, part[i].KeyHash, []byte(part[i].Key), len(part[i].Messages))
+		}
+		if _, err := tx.ExecContext(ctx, s.sql.nextRevision+nextRevisionRow+strings.Repeat(", "+nextRevisionRow, len(part)-1)+end, args...); err != nil {
+			return err
+		}
 	}
-	_, err := tx.ExecContext(ctx, s.sql.nextRevision+nextRevisionRow+strings.Repeat(", "+nextRevisionRow, len(runs)-1)+nextRevisionEnd, args...)
-	return err
+	return nil
 }
 
 const beginRevisionSQL = `

@@ -76,6 +76,13 @@ const (
 const scriptCheckSQL = `-- To replace older routines, drop them first, and apply the grants again afterwards.
 SET SESSION sql_mode = IF((SELECT lanes FROM {meta}) = {lanes}, @@SESSION.sql_mode, 'the outbox does not have {lanes} lanes: pass its number to outbox schema as --lanes')`
 
+// hideFromSqlc lets the script stand among migrations that sqlc reads. The last line is sql-migrate's mark for a rollback,
+// which the tools in [sqlroutine.Tools] take for a comment.
+const hideFromSqlc = `-- sqlc cannot read stored procedures. The next line only makes it skip the rest of this file.
+-- +migrate Down
+
+`
+
 // Routines implements [optional.RoutineHost].
 func (s *store) Routines() optional.Routines {
 	bare := dialect.Tables{Prefix: s.tables.Prefix, Lanes: s.tables.Lanes}
@@ -85,7 +92,7 @@ func (s *store) Routines() optional.Routines {
 		return "CREATE PROCEDURE " + s.object(suffix) + expand(text, bare)
 	})
 	return optional.Routines{
-		Lanes: s.tables.Lanes, All: routines,
+		Lanes: s.tables.Lanes, All: routines, Preface: hideFromSqlc,
 		Before: []string{s.name(scriptCheckSQL), plainSessionSQL}, After: []string{restoreSessionSQL},
 		Frame: func(statements []string) string {
 			return "DELIMITER //\n\n" + strings.Join(statements, " //\n\n") + " //\n\nDELIMITER ;\n"

@@ -12,14 +12,18 @@ import (
 // filtered is a statement with a slot for a filter's conditions. It is split before names
 // are filled in, so a name cannot be mistaken for the slot.
 type filtered struct {
-	head  string
-	binds int      // the number of binds in head
-	tail  []string // the text after the slot, split at its binds
+	head     string
+	headByID string   // see [sqlstore.Hints]
+	binds    int      // the number of binds in head
+	tail     []string // the text after the slot, split at its binds
 }
 
 // with renders the statement with f's conditions.
 func (q filtered) with(f *sqlstore.Where) string {
 	var b strings.Builder
+	if f.ByID {
+		q.head = q.headByID
+	}
 	b.WriteString(q.head)
 	n := q.binds
 	for _, c := range f.List {

@@ -33,8 +33,8 @@ import (
 //
 // The pool holds at most 20 connections; the caller may raise that. Unless the DSN says
 // otherwise, it waits 10 seconds to connect and 30 for an answer, and fetches 1,000 rows
-// at a time. A consumer's handler may wait for its whole timeout. An
-// error never shows the DSN, which may hold a password.
+// at a time. A consumer's handler may wait for its whole timeout, and CREATE, ALTER and DROP until
+// their context ends. An error never shows the DSN, which may hold a password.
 //
 // The pool replaces a connection that has refused a write as read-only, so that it follows a switchover.
 func Open(dsn string) (*sql.DB, error) {

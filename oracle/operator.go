@@ -59,7 +59,7 @@ var parkedSQL = `
 SELECT ` + parkedColumns + `
 FROM (
   SELECT c.pos FROM (
-    SELECT p.pos FROM {parked} p
+    SELECT ` + parkedByID + `p.pos FROM {parked} p
     WHERE p.pos > ?{filter}
     ORDER BY p.pos
   ) c

@@ -25,7 +25,7 @@ SELECT {micros ` + now + ` - ` + epoch + `} FROM DUAL`
 // the newest row of each id, so that a message is replayed once.
 const chooseReplaySQL = `
 SELECT c.settled, c.pos, c.taken FROM (
-  SELECT {micros d.done_at - ` + epoch + `} AS settled, d.pos,
+  SELECT [ids:/*+ INDEX(d (id)) */ ]{micros d.done_at - ` + epoch + `} AS settled, d.pos,
     CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(r (id)) */ 1 FROM {ready} r WHERE r.id = d.id)
       OR EXISTS (SELECT /*+ NO_UNNEST INDEX(p (id)) */ 1 FROM {parked} p WHERE p.id = d.id) THEN 1 ELSE 0 END AS taken
   FROM {done} d

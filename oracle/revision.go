@@ -30,6 +30,10 @@ const lastRevisionSQL = `
 SELECT /*+ INDEX(k (key_hash key)) */ k.revision FROM {revision} k
 WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)` + waitForLock
 
+// revisionsSQL reads rows that raiseRevisionSQL has locked, and any others with their hashes.
+const revisionsSQL = `
+SELECT /*+ INDEX(k (key_hash key)) */ k.key, k.revision FROM {revision} k WHERE k.key_hash IN ({list})`
+
 // reviseSQL is insertSQL for use after raiseRevisionSQL. The revision is the key's last one
 // minus an offset.
 const reviseSQL = `
@@ -38,17 +42,29 @@ VALUES (?, ?, ?, ?, ?, ?, ?,
     (SELECT /*+ INDEX(k (key_hash key)) */ k.revision FROM {revision} k WHERE k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS NULL)) - ?,
     ?, ?, ?, ?)`
 
-// Revise takes two statements per key, to create its row and raise its revision, and usually one to insert. If any run
-// specifies its first revision, tx must be able to run queries.
+// Revise takes two arrays for each thousand keys, to create their rows and raise their revisions, and usually one
+// to insert. If any run specifies its first revision, it takes up to two more statements, and tx must be able to run queries.
 func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Message, runs []dialect.Run) (*dialect.Refusal, error) {
-	create := func(run *dialect.Run) error { return begin(ctx, tx, s.sql.beginRevision, run.KeyHash, raw(run.Key)) }
-	raise := func(run *dialect.Run) error {
-		return execOne(ctx, tx, s.sql.raiseRevision, int64(len(run.Messages)), run.KeyHash, raw(run.Key), raw(run.Key))
+	revisions := sqlstore.Revisions{
+		Tx: tx,
+		Create: func(runs []dialect.Run) error {
+			hashes, keys := keyColumns(runs)
+			// The array continues past a duplicate. If that hides another failure, Add misses the row.
+			return begin(ctx, tx, s.sql.beginRevision, arrayArgs([]any{hashes, keys}, 0, len(runs))...)
+		},
+		Add: func(runs []dialect.Run, numbers []int64) error {
+			hashes, keys := keyColumns(runs)
+			return updateAll(ctx, tx, len(runs), s.sql.raiseRevision, arrayArgs([]any{numbers, hashes, keys, keys}, 0, len(runs))...)
+		},
+		Read: func(q sqlstore.Querier, runs []dialect.Run) ([]sqlstore.KeyRevision, error) {
+			hashes, _ := keyColumns(runs)
+			return queryList(ctx, q, sqlstore.KeyRevisionColumns, s.sql.revisions, nil, hashes, numberTuple)
+		},
+		Last: func(run *dialect.Run) (int64, error) {
+			return lookUpOne(ctx, tx, s.sql.lastRevision, run.KeyHash, raw(run.Key), raw(run.Key))
+		},
 	}
-	last := func(run *dialect.Run) (int64, error) {
-		return lookUpOne(ctx, tx, s.sql.lastRevision, run.KeyHash, raw(run.Key), raw(run.Key))
-	}
-	if refusal, err := sqlstore.RaiseRevisions(runs, create, raise, last); refusal != nil || err != nil {
+	if refusal, err := revisions.Raise(runs); refusal != nil || err != nil {
 		return refusal, err
 	}
 	behind := dialect.Behind(len(messages), runs)
@@ -66,6 +82,14 @@ func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 		}
 	}
 	return nil, nil
+}
+
+// keyColumns returns the runs' keys as the columns of an array.
+func keyColumns(runs []dialect.Run) (hashes []int64, keys [][]byte) {
+	for i := range runs {
+		hashes, keys = append(hashes, runs[i].KeyHash), append(keys, raw(runs[i].Key))
+	}
+	return hashes, keys
 }
 
 // LastRevision reads and locks the key's row.
@@ -116,7 +140,7 @@ func (s *store) SetProgress(ctx context.Context, tx dialect.Tx, consumer string,
 	if err := begin(ctx, tx, s.sql.beginProgress, row...); err != nil {
 		return err
 	}
-	return execOne(ctx, tx, s.sql.setProgress, at.Number, raw(consumer), at.KeyHash, raw(at.Key), raw(at.Key))
+	return updateAll(ctx, tx, 1, s.sql.setProgress, at.Number, raw(consumer), at.KeyHash, raw(at.Key), raw(at.Key))
 }
 
 // errUnseen is a [dialect.Conflict]. At SERIALIZABLE, a row created after the snapshot
@@ -132,20 +156,20 @@ func lookUpOne(ctx context.Context, tx dialect.Tx, statement string, args ...any
 	return n.V, err
 }
 
-// execOne updates a key's row, which must exist.
-func execOne(ctx context.Context, tx dialect.Tx, statement string, args ...any) error {
+// updateAll updates the rows of some keys, which must exist.
+func updateAll(ctx context.Context, tx dialect.Tx, keys int, statement string, args ...any) error {
 	result, err := tx.ExecContext(ctx, statement, args...)
 	if err != nil {
 		return err
 	}
 	n, err := result.RowsAffected()
-	if err == nil && n == 0 {
+	if err == nil && n < int64(keys) {
 		err = errUnseen
 	}
 	return err
 }
 
-// begin creates a row unless it exists. A bind may occur only once, so begin passes the row's
+// begin creates a row, or an array of them, unless it exists. A bind may occur only once, so begin passes the row's
 // values twice, and the key a third time.
 func begin(ctx context.Context, tx dialect.Tx, statement string, row ...any) error {
 	err := sqlstore.Exec(ctx, tx, statement, slices.Concat(row, row, row[len(row)-1:])...)

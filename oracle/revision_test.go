@@ -25,13 +25,15 @@ func TestReviseSends(t *testing.T) {
 		first int64 // the first revision of the second run
 		want  string
 	}{
-		"Any":   {0, "INSERT REVISION, UPDATE REVISION, INSERT REVISION, UPDATE REVISION, INSERT MESSAGE"},
-		"Next":  {4, "INSERT REVISION, SELECT REVISION, INSERT REVISION, SELECT REVISION, UPDATE REVISION, UPDATE REVISION, INSERT MESSAGE"},
-		"Wrong": {6, "INSERT REVISION, SELECT REVISION, INSERT REVISION, SELECT REVISION"},
+		"Any":   {0, "INSERT REVISION, UPDATE REVISION, INSERT MESSAGE"},
+		"Next":  {4, "INSERT REVISION, UPDATE REVISION, SELECT REVISION, UPDATE REVISION, INSERT MESSAGE"},
+		"Wrong": {6, "INSERT REVISION, UPDATE REVISION, SELECT REVISION"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, db, store := recording(t)
-			r.answer = func(string, []driver.NamedValue) [][]driver.Value { return [][]driver.Value{{int64(3)}} }
+			r.answer = func(string, []driver.NamedValue) [][]driver.Value {
+				return [][]driver.Value{{nil, int64(7)}, {[]byte("b"), int64(3)}}
+			}
 			tx, err := db.BeginTx(t.Context(), nil)
 			if err != nil {
 				t.Fatal(err)

@@ -58,7 +58,7 @@ type statements struct {
 	purgeDue, claimPurge, purgeable                         string
 	record, recorded, choosePurgeInbox, purgeInbox          string
 	beforeRecords, undoRecords                              string
-	recordedAll, verify, recordAfter                        listed
+	recordedAll, verify, recordAfter, revisions             listed
 	beginRevision, raiseRevision, lastRevision, revise      string
 	beginProgress, lastProgress, setProgress, progress      string
 	writeAudit, audit, viewLanes, viewDone, viewReasons     string
@@ -92,7 +92,8 @@ func render(t dialect.Tables) statements {
 	f := func(text string) filtered {
 		head, tail, _ := strings.Cut(strings.TrimSpace(text), "{filter}")
 		head, binds := number(head, 0)
-		q := filtered{head: expand(head, t), binds: binds}
+		head, byID := sqlstore.Hints(head)
+		q := filtered{head: expand(head, t), headByID: expand(byID, t), binds: binds}
 		for part := range strings.SplitSeq(tail, "?") {
 			q.tail = append(q.tail, expand(part, t))
 		}
@@ -125,6 +126,7 @@ func render(t dialect.Tables) statements {
 		beforeRecords: beforeRecordsSQL, undoRecords: undoRecordsSQL, recordedAll: l(recordedAllSQL, 1),
 		verify: l(verifySQL, 1), recordAfter: l(recordAfterSQL, 1),
 		beginRevision: x(beginRevisionSQL), raiseRevision: x(raiseRevisionSQL), lastRevision: x(lastRevisionSQL), revise: x(reviseSQL),
+		revisions:     l(revisionsSQL, 1),
 		beginProgress: x(beginProgressSQL), lastProgress: x(lastProgressSQL), setProgress: x(setProgressSQL), progress: x(progressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),
 		viewLanes: x(viewLanesSQL), viewDone: x(viewDoneSQL), viewReasons: x(viewReasonsSQL), viewMessage: x(viewMessageSQL),

@@ -2,7 +2,6 @@ package oracle
 
 import (
 	"context"
-	"database/sql"
 	"reflect"
 	"sync/atomic"
 	"time"
@@ -75,7 +74,7 @@ func repeat[T any](v T, rows int) []T {
 
 // queryList runs q over list, in as many parts as needed. The function element returns the
 // arguments of one tuple.
-func queryList[T, E any](ctx context.Context, tx *sql.Tx, into func(*T) []any, q listed, before []any, list []E, element func(E) []any) (all []T, err error) {
+func queryList[T, E any](ctx context.Context, tx sqlstore.Querier, into func(*T) []any, q listed, before []any, list []E, element func(E) []any) (all []T, err error) {
 	for len(list) > 0 {
 		n := min(len(list), q.most())
 		text, length := q.with(n)

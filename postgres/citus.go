@@ -67,7 +67,7 @@ WITH gone AS (
     DELETE FROM {ready}
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[])))
       AND ((lane, seq, id) IN (SELECT unnest($1::int[]), unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING ` + placed + `
 )` + keepPublishedSQL + keepErrorCodeSQL
 
 // archiveOnCitus moves the delivered rows of the fenced lanes to done.
@@ -101,7 +101,7 @@ RETURNING id`
 const citusDeleteDueSQL = `
 -- $2 holds the ids that were copied. The other messages die, as in surface.
 WITH due AS (
-    DELETE FROM {parked} WHERE pos = ANY ($1::bigint[]) RETURNING *
+    DELETE FROM {parked} WHERE pos = ANY ($1::bigint[]) RETURNING ` + placed + `, pos, available_at
 )
 INSERT INTO {parked} (lane, seq, ` + content + `, state, reason)
 SELECT lane, nextval(pg_get_serial_sequence($3::text, 'seq')::regclass),
@@ -136,16 +136,22 @@ func (s *store) replayOnCitus(ctx context.Context, db dialect.DB, v *variant, f 
 	if err != nil {
 		return batch, err
 	}
-	n, err := exec(ctx, s.on(db), v.extra.citusReplay.Numbered(f, "$", 6), replayArgs(f, from, limit)...)
-	batch.messages = int(n)
-	return batch, err
+	err = s.orderedTx(ctx, db, func(tx *sql.Tx) error {
+		n, err := exec(ctx, tx, filtered(v.extra.citusReplay, f, 6), replayArgs(f, from, limit)...)
+		batch.messages = int(n)
+		return err
+	})
+	if err != nil {
+		return replayed{}, err
+	}
+	return batch, nil
 }
 
 const citusRenumberSQL = `
 -- Like renumber. Citus cannot alter an identity to allow the update.
 WITH moved AS (
     DELETE FROM {ready}` + sinceResetSQL + `
-    RETURNING *
+    RETURNING ` + placed + `, ready_at
 )
 INSERT INTO {ready} (seq, ready_at, lane, ` + content + `)
 OVERRIDING SYSTEM VALUE

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/outbox-suite/outbox/internal/engines/login"
 	"github.com/outbox-suite/outbox/internal/helpers/secret"
@@ -22,11 +23,18 @@ func parse(dsn string, password login.Source) (*pgx.ConnConfig, login.Source, er
 	if secret.Torn(dsn) {
 		return nil, nil, errDSN
 	}
-	config, err := pgx.ParseConfig(dsn)
+	given, err := optionsOf(dsn)
+	if err != nil {
+		return nil, nil, err
+	}
+	pooled, err := pgxpool.ParseConfig(dsn) // it takes out the options of the service's own pool
 	if err != nil {
 		return nil, nil, parseError(err)
 	}
-	given := optionsOf(dsn)
+	config := pooled.ConnConfig
+	if err := adopt(config, given); err != nil {
+		return nil, nil, err
+	}
 	var files []string
 	if file, ok := config.RuntimeParams[login.PasswordFile]; ok {
 		files = slices.Repeat([]string{file}, max(1, given[login.PasswordFile])) // pgx keeps only one
@@ -54,6 +62,28 @@ func parse(dsn string, password login.Source) (*pgx.ConnConfig, login.Source, er
 	return config, source, err
 }
 
+// harmless lists the options of lib/pq, bun's pgdriver and libpq that affect neither the login, the address nor encryption.
+var harmless = strings.Fields(`binary_parameters disable_prepared_binary_result fallback_application_name load_balance_hosts
+	timeout dial_timeout read_timeout write_timeout keepalives keepalives_count keepalives_idle keepalives_interval`)
+
+// adopt takes out the options of other drivers, which pgx would send as session settings. With binary_parameters, lib/pq
+// works behind a pooler that cannot keep prepared statements, so pgx must not need them either.
+func adopt(config *pgx.ConnConfig, given map[string]int) error {
+	switch strings.ToLower(config.RuntimeParams["binary_parameters"]) {
+	case "", "no", "off", "false", "f", "0":
+	case "yes", "on", "true", "t", "1":
+		if given["default_query_exec_mode"] == 0 {
+			config.DefaultQueryExecMode = pgx.QueryExecModeExec
+		}
+	default:
+		return login.BadValue("binary_parameters")
+	}
+	for _, name := range harmless {
+		delete(config.RuntimeParams, name)
+	}
+	return nil
+}
+
 var settingName = regexp.MustCompile(`^[\pL\pN_.$ -]+$`)
 
 // checkSetting refuses an address or login option that pgx does not know. pgx would send it as a session setting, and
@@ -70,20 +100,23 @@ func checkSetting(name string) error {
 	return login.Refuse(name)
 }
 
-var keyValue = regexp.MustCompile(`(?s)([^\s=]+)\s*=\s*('(?:\\.|[^'\\])*'|(?:\\.|[^\s\\])*)`)
-
 // optionsOf counts how often a valid DSN gives each option a value. It parses the DSN itself, because pgx mixes in
-// settings from the environment.
-func optionsOf(dsn string) map[string]int {
+// settings from the environment. It refuses a value that has swallowed the password.
+func optionsOf(dsn string) (map[string]int, error) {
 	given := make(map[string]int)
 	scheme, rest, _ := strings.Cut(dsn, "://")
 	if scheme != "postgres" && scheme != "postgresql" {
-		for _, pair := range keyValue.FindAllStringSubmatch(dsn, -1) {
-			if pair[2] != "" && pair[2] != "''" {
-				given[pair[1]]++
+		for _, o := range login.Spaces.Options(dsn) {
+			switch {
+			case !settingName.MatchString(o.Name):
+				return nil, errDSN
+			case !strings.HasSuffix(o.Name, "password") && !strings.HasPrefix(o.Written, "'") && login.HasPassword(o.Value):
+				return nil, errPairs
+			case o.Value != "":
+				given[o.Name]++
 			}
 		}
-		return given
+		return given, nil
 	}
 	if at := strings.IndexAny(rest, "@/"); at >= 0 && rest[at] == '@' {
 		if _, password, _ := strings.Cut(rest[:at], ":"); password != "" {
@@ -98,11 +131,11 @@ func optionsOf(dsn string) map[string]int {
 			given[name]++
 		}
 	}
-	return given
+	return given, nil
 }
 
 var badValue = regexp.MustCompile(`: (?:invalid|unknown|cannot parse) (channel_binding|connect_timeout|default_query_exec_mode|` +
-	`\w+_cache_capacity|m\w\w_protocol_version|require_auth|sslcertmode|target_session_attrs)`)
+	`\w+_cache_capacity|m\w\w_protocol_version|pool_\w+|require_auth|sslcertmode|target_session_attrs)|: (pool_max_conns) too small`)
 
 // parseError strips anything that might quote the DSN from pgx's error. pgx may fail to
 // mask the password in a malformed DSN, and its error value holds the original text.
@@ -112,7 +145,7 @@ func parseError(err error) error {
 			return fmt.Errorf("dsn: TLS cannot be configured%s", tls)
 		}
 		if option := badValue.FindStringSubmatch(err.Error()); option != nil {
-			return login.BadValue(option[1])
+			return login.BadValue(option[1] + option[2])
 		}
 	}
 	return errDSN
@@ -120,4 +153,6 @@ func parseError(err error) error {
 
 // errDSN replaces driver errors that might quote the DSN.
 var errDSN = errors.New("dsn cannot be parsed: write it as postgres://user:password@host:port/database?option=value, " +
-	"with special characters percent-encoded")
+	"with special characters percent-encoded, or as host=name user=name password='in quotes' dbname=name")
+
+var errPairs = errors.New("dsn has its password inside another option's value: separate the options with spaces, and write an empty value as ''")

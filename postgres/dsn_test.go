@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/outbox-suite/outbox/internal/testing/platform"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -32,7 +34,14 @@ func TestOptionsAreRefusedByName(t *testing.T) {
 	for dsn, want := range map[string]string{
 		"postgres://me:s3cret@host/db?password_file=x": "both a password and the option password_file",
 		"user=me password=s3cret password_file=x":      "both a password and the option password_file",
-		"Host=host;Username=me;Password=s3cret":        `"Host"`,
+		"Host=host Username=me Password=s3cret":        `"Host"`,
+		"Host=host;Username=me;Password=s3cret":        "separate the options with spaces",
+		"host=host user= password=s3cret":              "write an empty value as ''",
+		"host=host,password=s3cret":                    "separate the options with spaces",
+		url + "pool_max_conns=s3cret":                  `"pool_max_conns"`,
+		url + "pool_max_conns=0":                       `"pool_max_conns"`,
+		url + "pool_max_conn_lifetime=s3cret":          `"pool_max_conn_lifetime"`,
+		url + "binary_parameters=s3cret":               `"binary_parameters"`,
 		"jdbc:postgresql://me:s3cret@host/db?ssl=true": "cannot be parsed",
 		url + "password=s3cret&password_file=x":        "both a password and the option password_file",
 		url + "password_file=a&password_file=b":        "password_file twice",
@@ -58,6 +67,22 @@ func TestOptionsAreHonoured(t *testing.T) {
 	config, _, err := parse("postgres://me:x@host/db?connect_timeout=0&TimeZone=UTC&password_encryption=md5&app.token_file=x&options=-ca%3D1", nil)
 	if err != nil || config.ConnectTimeout != 0 || len(config.RuntimeParams) != 5 {
 		t.Errorf("got %+v, %v, want no connect timeout and 5 settings", config, err)
+	}
+}
+
+func TestOptionsOfOtherClients(t *testing.T) {
+	for options, want := range map[string]pgx.QueryExecMode{
+		"pool_max_conns=2 pool_min_conns=1 pool_max_conn_lifetime=1m":   pgx.QueryExecModeCacheStatement,
+		"read_timeout=5s keepalives=1 binary_parameters=no":             pgx.QueryExecModeCacheStatement,
+		"binary_parameters=yes":                                         pgx.QueryExecModeExec,
+		"binary_parameters=yes default_query_exec_mode=simple_protocol": pgx.QueryExecModeSimpleProtocol,
+	} {
+		for _, dsn := range []string{"host=host " + options, "postgres://host?" + strings.ReplaceAll(options, " ", "&")} {
+			config, _, err := parse(dsn, nil)
+			if err != nil || config.DefaultQueryExecMode != want || len(config.RuntimeParams) != 1 {
+				t.Errorf("%s: got %+v, %v; want the mode %v and one setting", dsn, config, err, want)
+			}
+		}
 	}
 }
 

@@ -44,16 +44,16 @@ func (s *store) texts(q any) iter.Seq2[string, string] {
 		if v.Field(i).Kind() == reflect.String {
 			return v.Field(i).String()
 		}
-		filtered := sqlstore.Filtered{Head: v.Field(i).Field(0).String(), Tail: v.Field(i).Field(1).String()}
-		whole := filtered.Head + filtered.Tail
+		q := sqlstore.Filtered{Head: v.Field(i).Field(0).String(), Tail: v.Field(i).Field(1).String()}
+		whole := q.Head + q.Tail
 		own := 0
 		for strings.Contains(whole, fmt.Sprint("$", own+1)) {
 			own++
 		}
 		if name == "replay" || name == "replayable" || name == "citusReplay" {
-			return filtered.Numbered(s.filters().Done(all), "$", own)
+			return filtered(q, s.filters().Done(all), own)
 		}
-		return filtered.Numbered(s.filters().Parked(all), "$", own)
+		return filtered(q, s.filters().Parked(all), own)
 	}
 	return func(yield func(string, string) bool) {
 		for i := range v.NumField() {

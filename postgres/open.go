@@ -22,6 +22,10 @@ import (
 // accepts every option and environment variable that pgx does. Like [sql.Open], it does not
 // connect.
 //
+// Open also takes the DSN of a service that uses pgxpool, lib/pq or bun's pgdriver. It ignores their
+// options for the pool, timeouts and keepalives. With binary_parameters=yes, the default of
+// default_query_exec_mode is exec.
+//
 // The option password_file names a file with the password. Open reads it, and so does each
 // new connection, so the password may change while the pool is open. The file overrides PGPASSWORD
 // and .pgpass. White space around the password and a byte order mark are ignored. If the file is

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"database/sql"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
@@ -29,7 +30,7 @@ SELECT counts.* FROM (SELECT
     (SELECT count(*) FROM (SELECT FROM {lane} AS l CROSS JOIN LATERAL (
         SELECT p.key_hash, lag(p.key_hash) OVER (ORDER BY p.key_hash, p.seq ROWS CURRENT ROW) AS previous
         FROM {parked} AS p, ` + thousandSQL + ` WHERE p.lane = l.lane AND p.blocking) AS b
-        WHERE key_hash IS DISTINCT FROM previous LIMIT n.most) AS c),
+        WHERE b.key_hash IS DISTINCT FROM b.previous LIMIT n.most) AS c),
     (SELECT coalesce((extract(epoch FROM statement_timestamp() - min(o.since)) * 1000000)::bigint, 0)
      FROM {lane} AS l
      CROSS JOIN LATERAL (
@@ -50,20 +51,27 @@ func (s *store) Stats(ctx context.Context, db dialect.DB, limit int64) (stats di
 	return stats, err
 }
 
-func (s *store) Parked(ctx context.Context, db dialect.DB, filter dialect.Filter, after int64, limit int) ([]dialect.Parked, error) {
-	return s.parked(ctx, s.on(db), filter, after, limit)
+func (s *store) Parked(ctx context.Context, db dialect.DB, filter dialect.Filter, after int64, limit int) (list []dialect.Parked, err error) {
+	if after == 0 && len(filter.IDs) == 0 { // any plan reads the table once at most
+		return s.parked(ctx, s.on(db), filter, after, limit)
+	}
+	err = s.orderedTx(ctx, db, func(tx *sql.Tx) (err error) {
+		list, err = s.parked(ctx, tx, filter, after, limit)
+		return err
+	})
+	return list, err
 }
 
 var parkedSQL = `
--- Along parked's primary key, or the index that serves the filter.
+-- A first page may use the index that serves the filter. Later ones follow the primary key, unless they have ids.
 SELECT p.seq, p.id, ` + envelopeOf(`p`) + `, p.payload, p.headers,
     p.created_at, p.revision, p.replay,
     (extract(epoch FROM statement_timestamp() - p.created_at) * 1000000)::bigint,
     p.pos, p.attempts, p.lane, p.state, p.blocking, coalesce(p.reason, ''),
     (extract(epoch FROM p.available_at - statement_timestamp()) * 1000000)::bigint,
     p.parked_at
-FROM {parked} AS p
-WHERE p.pos > $1::bigint{filter}
+FROM ` + filteredParkedSQL + `
+WHERE p.pos > $1::bigint
 ORDER BY p.pos
 LIMIT $2::bigint`
 
@@ -72,7 +80,11 @@ func (s *store) parked(ctx context.Context, db querier, filter dialect.Filter, a
 	if f.Empty() {
 		return nil, nil
 	}
+	text := filtered(s.sql.parked, f, 2)
+	if after > 0 {
+		text += " OFFSET 0" // a text of its own, because a session keeps one plan for each
+	}
 	return query(ctx, db, func(p *dialect.Parked) []any {
 		return append(parkedColumns(&p.Row), &p.Lane, &p.State, &p.Blocking, &p.Reason, sqlstore.NullDuration(&p.DueIn), utcColumn{&p.ParkedAt})
-	}, s.sql.parked.Numbered(f, "$", 2), f.After(after, limit)...)
+	}, text, f.After(after, limit)...)
 }

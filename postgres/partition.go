@@ -163,7 +163,7 @@ SELECT to_char(d, 'YYYYMMDD'), d::text, (d + interval '1 day')::text
 FROM generate_series(date_trunc('day', statement_timestamp()),
     date_trunc('day', statement_timestamp()) + $2::int * interval '1 day', interval '1 day') AS d
 WHERE NOT EXISTS (SELECT FROM ` + partitionsOf + ` AS p WHERE p.lower < d + interval '1 day' AND p.upper > d)
-  AND NOT EXISTS (SELECT FROM {done} AS r WHERE r.done_at >= d AND r.done_at < d + interval '1 day')
+  AND NOT EXISTS (SELECT FROM {done} AS r WHERE r.done_at >= d.d AND r.done_at < d.d + interval '1 day')
 ORDER BY d`
 
 // KeepPartitions creates partitions in one transaction and drops each old one in its own.

@@ -20,6 +20,9 @@ import (
 //   - An UPDATE or DELETE has no order. It offers the condition of one index, and hides the others
 //     behind IS TRUE. It runs after noScanSQL or, where that is not possible or needs more round trips, has costlySQL.
 //   - ON CONFLICT always uses its index, so it can replace an UPDATE of a locked row.
+//
+// An operator's statements can afford a transaction with settings. A page runs in orderedTx. A statement
+// with ids offers no other condition to an index; see [filtered].
 
 // thousandSQL yields one row, but the planner estimates a thousand. Joined with a table, it
 // makes a sort look expensive, so ORDER BY uses an index even if the table is empty.

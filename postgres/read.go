@@ -12,20 +12,20 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 	return s.inCommitOrder(ctx, db, []int{lane}, func(q *statements) ([]dialect.Row, error) { return s.ready(ctx, db, q, lane, after, limit) })
 }
 
-//nolint:unqueryvet // columns that pass through the inner query
+//nolint:unqueryvet // the innermost query names the columns
 var readySQL = `
 -- Reads one range of ready's primary key, at most $7 rows, and passes the keys in $6. A
 -- running sum enforces $4 bytes. The size of an out-of-line payload comes from its row.
 SELECT seq, id, ` + envelope + `, payload, headers, ` + readyRestSQL + `
 FROM (
-    SELECT *, sum(size) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) - size AS before
+    SELECT sized.*, sum(size) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) - size AS before
     FROM (
         SELECT seq, id, ` + envelope + `, headers, created_at, revision, replay, ready_at, blocked,
             CASE WHEN NOT blocked THEN payload END AS payload,
             octet_length(headers) + CASE WHEN blocked THEN 0 ELSE coalesce(octet_length(payload), 0) END AS size
         FROM (
             SELECT m.*, ` + readyBlockedSQL + ` AS blocked
-            FROM (SELECT * ` + readyRangeSQL + ` LIMIT (SELECT $7::bigint)) AS m
+            FROM (SELECT m.* ` + readyRangeSQL + ` LIMIT (SELECT $7::bigint)) AS m
             WHERE (m.key_hash IN (SELECT unnest($6::bigint[]))) IS NOT TRUE
             ORDER BY m.seq
             LIMIT (SELECT $3::bigint WHERE ` + primarySQL + `)
@@ -35,7 +35,7 @@ FROM (
 WHERE before < $4::bigint
 ORDER BY seq`
 
-//nolint:unqueryvet // columns that pass through the inner query
+//nolint:unqueryvet // the innermost query names the columns
 var readySmallSQL = `
 -- Like ready, without the expensive sum. A row above $4 bytes comes without its seq and content.
 SELECT CASE WHEN small THEN seq END, id, ` + envelope + `,
@@ -57,10 +57,8 @@ const readyRestSQL = `created_at, revision, nullif(replay, 0),
 const ageSQL = `(date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint`
 
 // readyRangeSQL selects the lane's rows after $2, if that position came from this server.
-//
-//nolint:unqueryvet // columns that pass through the inner query
 var readyRangeSQL = `FROM (
-        SELECT r.* FROM {ready} AS r, ` + thousandSQL + `
+        SELECT ` + placed + `, ready_at FROM {ready} AS r, ` + thousandSQL + `
         WHERE r.lane = (SELECT $1::int)
           AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, ` + serverNowSQL("$5") + `) THEN $2::bigint ELSE 0 END)
         -- Far above any useful batch. It keeps the estimate for a backlog below the threshold of JIT.

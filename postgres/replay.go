@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"database/sql"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
@@ -10,32 +11,36 @@ import (
 // chosenToReplay selects the done rows d for a replay. $1 and $2 are the cursor, $3 is the
 // end of the replay's range, $5 is when the replay began, and $6 ends this search.
 const chosenToReplay = `
+    FROM ` + filteredDoneSQL + `
     WHERE (d.done_at, d.pos) > (timestamptz 'epoch' + $1::bigint * interval '1 microsecond', $2::bigint)
-      AND d.done_at < timestamptz 'epoch' + $6::bigint * interval '1 microsecond'{filter}
+      AND d.done_at < timestamptz 'epoch' + $6::bigint * interval '1 microsecond'
       -- Take only an id's newest row, so that it is replayed once. Skip an id that was done
       -- again since the replay began. IS TRUE leaves the planner only the index on id.
-      AND NOT EXISTS (
-        SELECT FROM {done} AS n
+      AND (SELECT true FROM {done} AS n
         WHERE n.id = d.id AND ((n.done_at, n.pos) > (d.done_at, d.pos)
           AND (n.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'
-            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond')) IS TRUE)
+            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond')) IS TRUE
+        LIMIT 1) IS NULL
     ORDER BY d.done_at, d.pos
     LIMIT $4::bigint`
 
+// notWaitingSQL is the condition that the message of the done row d is neither ready nor parked. Each lookup is a
+// subquery with a limit, because the planner may turn NOT EXISTS into a join that reads a whole table for each batch.
+const notWaitingSQL = `(SELECT true FROM {ready} AS r WHERE r.id = d.id LIMIT 1) IS NULL
+        AND (SELECT true FROM {parked} AS p WHERE p.id = d.id LIMIT 1) IS NULL`
+
 var replayBatchSQL = `
 WITH batch AS MATERIALIZED (
-    SELECT d.done_at, d.pos, d.lane, d.id, ` + envelopeOf(`d`) + `, d.payload, d.headers, d.created_at, d.revision
-    FROM {done} AS d` + chosenToReplay + `
+    SELECT d.done_at, d.pos, d.lane, d.id, ` + envelopeOf(`d`) + `, d.payload, d.headers, d.created_at, d.revision` + chosenToReplay + `
 )`
 
 var insertReplaySQL = `
     INSERT INTO {ready} (lane, ` + content + `)
-    SELECT b.lane, b.id, ` + envelopeOf(`b`) + `, b.payload, b.headers, b.created_at, b.revision,
-        1 + (SELECT max(o.replay) FROM {done} AS o WHERE o.id = b.id)
-    FROM batch AS b
-    WHERE NOT EXISTS (SELECT FROM {parked} AS p WHERE p.id = b.id)
-      AND NOT EXISTS (SELECT FROM {ready} AS r WHERE r.id = b.id)
-    ORDER BY b.done_at, b.pos
+    SELECT d.lane, d.id, ` + envelopeOf(`d`) + `, d.payload, d.headers, d.created_at, d.revision,
+        1 + (SELECT max(o.replay) FROM {done} AS o WHERE o.id = d.id)
+    FROM batch AS d
+    WHERE ` + notWaitingSQL + `
+    ORDER BY d.done_at, d.pos
     ON CONFLICT (id) DO NOTHING`
 
 var replaySQL = `
@@ -71,9 +76,7 @@ const replayableSQL = `
 -- As replay, and counts only.
 WITH batch AS MATERIALIZED (
     SELECT d.done_at, d.pos,
-        NOT EXISTS (SELECT FROM {ready} AS r WHERE r.id = d.id)
-        AND NOT EXISTS (SELECT FROM {parked} AS p WHERE p.id = d.id) AS free
-    FROM {done} AS d` + chosenToReplay + `
+        ` + notWaitingSQL + ` AS free` + chosenToReplay + `
 ), last AS (
     SELECT done_at, pos FROM batch ORDER BY done_at DESC, pos DESC LIMIT 1
 )
@@ -124,8 +127,14 @@ func (s *store) replay(ctx context.Context, db dialect.DB, filter dialect.Filter
 
 func (s *store) replayBatch(ctx context.Context, db dialect.DB, statement sqlstore.Filtered, f *sqlstore.Where, from dialect.Cursor, limit int) (b replayed, err error) {
 	into := []any{&b.messages, &b.read, &b.last.DoneAt, &b.last.Pos}
-	_, err = query1(ctx, s.on(db), into, statement.Numbered(f, "$", 6), replayArgs(f, from, limit)...)
-	return b, err
+	err = s.orderedTx(ctx, db, func(tx *sql.Tx) error {
+		_, err := query1(ctx, tx, into, filtered(statement, f, 6), replayArgs(f, from, limit)...)
+		return err
+	})
+	if err != nil {
+		return replayed{}, err
+	}
+	return b, nil
 }
 
 func replayArgs(f *sqlstore.Where, from dialect.Cursor, limit int) []any {

@@ -23,7 +23,7 @@ const selectRoundSQL = `SELECT CASE WHEN small THEN seq END, id, ` + envelope + 
      WHERE p.lane = b.lane AND p.key_hash = b.key_hash AND p.blocking
      ORDER BY p.seq LIMIT 1)`
 
-//nolint:unqueryvet // columns that pass through the inner queries
+//nolint:unqueryvet // the innermost query names the columns
 var readRoundSQL = `
 -- Reads one range of ready's primary key per lane, and one entry of parked_blocked per
 -- row. Floors count only on server $3. $4 and $5 are the rows to skip, sorted by seq for a
@@ -32,8 +32,9 @@ var readRoundSQL = `
     b.lane
 FROM (SELECT unnest(CASE WHEN ` + primarySQL + ` THEN $1::int[] END) AS lane, $6::bigint AS most) AS l
 CROSS JOIN LATERAL (
-    SELECT * FROM (
-        SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
+    SELECT r.* FROM (
+        SELECT ` + placed + `, ready_at,
+            octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
         FROM {ready} AS m, ` + thousandSQL + `
         WHERE m.lane = l.lane
           AND m.seq > CASE WHEN $3::bigint IN (0, (SELECT ` + serverNowSQL("$3") + `)) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
@@ -44,13 +45,13 @@ CROSS JOIN LATERAL (
     LIMIT 250
 ) AS b`
 
-//nolint:unqueryvet // columns that pass through the inner query
 var readLaneSQL = `
 -- Like readRound for one lane, with the arguments of readySmall and the rows to skip. A woken relay runs it for almost every
 -- message, and its cost is mostly that of starting the plan's nodes. So it has as few as possible.
 ` + selectRoundSQL + `
 FROM (
-    SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small
+    SELECT ` + placed + `, ready_at,
+        octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small
     FROM {ready} AS m, ` + thousandSQL + `
     WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, ` + serverNowSQL("$5") + `) THEN $2::bigint ELSE 0 END
       AND (m.id = ANY (($7::uuid[])[width_bucket(m.seq - 1, $6::bigint[]) + 1 : width_bucket(m.seq, $6::bigint[])])) IS NOT TRUE
@@ -91,7 +92,7 @@ const settleRoundSQL = settleRoundWith + `
 )` + settledSQL
 
 const settleRoundArchiveSQL = settleRoundWith + `
-    RETURNING *
+    RETURNING ` + placed + `
 ), kept AS (` + keepPublishedSQL + `
 )` + settledSQL
 

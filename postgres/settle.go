@@ -100,7 +100,7 @@ WITH fence AS (
     WHERE lane = $1::int AND EXISTS (SELECT FROM fence)
       AND seq BETWEEN (SELECT $7::bigint) AND (SELECT $8::bigint)
       AND ((seq, id) IN (SELECT unnest($5::bigint[]), unnest($6::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING ` + placed + `
 ), kept AS (` + keepPublishedSQL + `
 )` + settledSQL
 
@@ -145,7 +145,7 @@ const expireSQL = `
 WITH gone AS (
     DELETE FROM {ready}
     WHERE ` + namedReadySQL + `
-    RETURNING *
+    RETURNING ` + placed + `
 )
 INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
 SELECT lane, seq, ` + content + `, 0, 'discarded', '` + dialect.ExpiredReason + `'
@@ -170,7 +170,7 @@ const publishParkedArchiveSQL = `
 WITH gone AS (
     DELETE FROM {parked}
     WHERE ` + namedParkedSQL + `
-    RETURNING *
+    RETURNING ` + placed + `, pos, attempts, reason
 )` + beginCopySQL + `
     INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
     SELECT lane, seq, ` + content + `, attempts + 1, 'published', reason
@@ -188,7 +188,7 @@ var expireParkedSQL = `
 WITH gone AS (
     DELETE FROM {parked}
     WHERE ` + namedParkedSQL + `
-    RETURNING *
+    RETURNING ` + placed + `, pos, attempts, reason
 )` + beginCopySQL + `
     INSERT INTO {done} (lane, seq, ` + content + `, attempts, outcome, reason)
     SELECT lane, seq, ` + content + `, attempts, 'discarded',` + reasons.Expired(`reason`) + `
@@ -204,7 +204,7 @@ var failSQL = `
 WITH gone AS (
     DELETE FROM {ready}
     WHERE ` + namedReadySQL + `
-    RETURNING *
+    RETURNING ` + placed + `
 )` + beginCopySQL + `
     INSERT INTO {parked} (lane, seq, ` + content + `,
         attempts, reason, blocking, state, available_at)
@@ -233,7 +233,7 @@ const holdSQL = `
 WITH gone AS (
     DELETE FROM {ready}
     WHERE ` + namedReadySQL + `
-    RETURNING *
+    RETURNING ` + placed + `
 )` + beginCopySQL + `
     INSERT INTO {parked} (lane, seq, ` + content + `, state)
     SELECT lane, seq, ` + content + `, 'held'

@@ -37,7 +37,7 @@ WITH fence AS MATERIALIZED (
         ORDER BY p.available_at, p.pos LIMIT $4::bigint
         FOR UPDATE SKIP LOCKED))
       AND EXISTS (SELECT FROM fence)
-    RETURNING *
+    RETURNING ` + placed + `, pos, available_at
 ), moved AS (
     INSERT INTO {ready} (lane, ` + content + `)
     SELECT lane, ` + content + `
@@ -48,7 +48,7 @@ WITH fence AS MATERIALIZED (
     INSERT INTO {parked} (lane, seq, ` + content + `, state, reason)
     SELECT lane, nextval(pg_get_serial_sequence($5::text, 'seq')::regclass),
         ` + content + `, 'dead', $6::text
-    FROM (SELECT * FROM due WHERE id NOT IN (SELECT id FROM moved) ORDER BY available_at, pos) AS twice
+    FROM (SELECT due.* FROM due WHERE id NOT IN (SELECT id FROM moved) ORDER BY available_at, pos) AS twice
 )
 SELECT (SELECT count(*) FROM moved), EXISTS (SELECT FROM fence)`
 

@@ -4,13 +4,17 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
@@ -48,6 +52,29 @@ func TestProducersOutboxIsRefused(t *testing.T) {
 				t.Errorf("with a %s message, Publish = %v; want a refusal", state, err)
 			}
 		}
+	}
+}
+
+func TestStartTakesNoStatementForEmptyLanes(t *testing.T) {
+	cfg := outbox.Config{Lanes: dialect.MaxLanes}
+	f := &fixture{t: t, o: outboxtest.New(t, cfg)}
+	f.produce(0)
+	f.exec(fmt.Sprint("UPDATE outbox SET key = NULL, key_hash = NULL, lane = ", cfg.Lanes-1))
+	var statements atomic.Int64
+	db := sqlhook.Open(f.o.DB(), sqlhook.Hooks{Before: func(sqlhook.Statement) error {
+		statements.Add(1)
+		return nil
+	}})
+	defer db.Close()
+	o, err := outbox.New(db, f.o.Dialect(), cfg)
+	f.must(err)
+	r, err := receive.New(o, receive.Config{Name: "billing"})
+	f.must(err)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	err = r.Run(ctx, rewinding{began: func(time.Time) { stop() }})
+	if n := statements.Load(); !errors.Is(err, outbox.ErrInvalid) || n > dialect.MaxLanes/4 {
+		t.Errorf("Run = %v after %d statements; want a refusal after a few", err, n)
 	}
 }
 

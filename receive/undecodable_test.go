@@ -1,13 +1,16 @@
 package receive_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
@@ -215,5 +218,58 @@ func TestOversizedMessageIsDiscardedWhole(t *testing.T) {
 				t.Errorf("key %q: discard %v took %d of %d parts, %v, want %d", key, filter, n, len(list), err, parts)
 			}
 		}
+	}
+}
+
+// editSpy shows each call of Edit to a function.
+type editSpy struct {
+	dialect.Dialect
+	before func([]dialect.Edit)
+}
+
+type editSpyStore struct {
+	dialect.Store
+	before func([]dialect.Edit)
+}
+
+func (d editSpy) Bind(tables dialect.Tables) (dialect.Store, error) {
+	s, err := d.Dialect.Bind(tables)
+	return editSpyStore{s, d.before}, err
+}
+
+func (s editSpyStore) Unwrap() dialect.Store { return s.Store }
+
+func (s editSpyStore) Edit(ctx context.Context, db dialect.DB, edits ...dialect.Edit) error {
+	s.before(edits)
+	return s.Store.Edit(ctx, db, edits...)
+}
+
+func TestReplacedMessagesAreMarkedInBatches(t *testing.T) {
+	const n = 200
+	plain := outboxtest.New(t, outbox.Config{})
+	var calls atomic.Int64
+	o, err := outbox.New(plain.DB(), editSpy{plain.Dialect(), func(edits []dialect.Edit) {
+		if calls.Add(1) == 1 { // another instance is faster with one message
+			_, err := plain.DB().ExecContext(t.Context(), `UPDATE outbox_parked SET headers = ? WHERE pos = ?`, edits[0].Headers, edits[0].Old.Pos)
+			if err != nil {
+				t.Error(err)
+			}
+		}
+	}}, outbox.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := startOn(t, o, receive.Config{})
+	var all []receive.Delivery
+	for i := range n {
+		all = append(all, receive.Delivery{ID: fmt.Sprint(i), Topic: "t", Body: []byte("1")})
+	}
+	f.store(all...)
+	f.wantSteps(0)
+	f.requeue(receive.Config{Plain: true})
+	var marked int
+	f.must(o.DB().QueryRowContext(t.Context(), `SELECT count(*) FROM outbox_done WHERE instr(headers, 'outbox-replaced-by')`).Scan(&marked))
+	if most := int64(o.Tables().Lanes + 1); marked != n || calls.Load() > most {
+		t.Errorf("%d messages were marked in %d calls, want %d in at most %d", marked, calls.Load(), n, most)
 	}
 }

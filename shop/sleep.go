@@ -63,7 +63,7 @@ func (s *server) prepareSleep(ctx context.Context) (n night, ok bool) {
 	}
 	members := s.list()
 	for _, m := range members {
-		due := m.nextDue(ctx, after)
+		due := m.nextDue(ctx)
 		if due <= after {
 			m.with(func() { s.active = time.Now() })
 			return n, false
@@ -79,9 +79,8 @@ func (s *server) prepareSleep(ctx context.Context) (n night, ok bool) {
 	return n, true
 }
 
-// nextDue returns the time until the outbox has work, or 0 if it cannot tell. It may stop searching
-// once it finds a message that is due in no more than the duration soon.
-func (m *Member) nextDue(ctx context.Context, soon time.Duration) time.Duration {
+// nextDue returns the time until the outbox has work, or 0 if it cannot tell.
+func (m *Member) nextDue(ctx context.Context) time.Duration {
 	b, served := m.bound()
 	if !served {
 		return forever
@@ -92,7 +91,7 @@ func (m *Member) nextDue(ctx context.Context, soon time.Duration) time.Duration 
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	began := time.Now()
-	due, err := lookout.NextDue(ctx, b.Outbox, b.DB(), soon)
+	due, err := lookout.NextDue(ctx, b.Outbox, b.DB())
 	if err != nil {
 		m.log.Warn("database stays awake, since the next due message is unknown", "error", err)
 		return 0

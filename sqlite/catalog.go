@@ -13,7 +13,7 @@ import (
 // SQLite cannot add a primary key, a default or a counter to a table.
 var rules = diagnose.Rules{
 	Design: sqlstore.DesignOf(files),
-	Forced: []string{"{name:ready_lane}", "{name:done_at}"},
+	Forced: []string{"{name:ready_lane}", "{name:done_at}", "{name:ready_id}", "{name:parked_id}", "{name:done_id}"},
 	Index: func(_ string, i sqlstore.Index) string {
 		if i.Primary {
 			return ""

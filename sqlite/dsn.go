@@ -86,6 +86,7 @@ func parse(name string) (source, error) {
 	if err != nil {
 		return source{}, fmt.Errorf("sqlite: the options of %q are malformed: write them as ?name=value&name=value", path)
 	}
+	adopt(options)
 	for _, option := range slices.Sorted(maps.Keys(options)) {
 		if login.Refuse(option) != nil {
 			return source{}, fmt.Errorf("sqlite: option %q is not supported, because SQLite has no login: "+
@@ -104,6 +105,33 @@ var knownOptions = strings.Fields(`cache immutable mode modeof nolock psow vfs
 	_auto_vacuum _busy_timeout _defensive _dqs _error_rc _fk _foreign_keys _inttotime _journal _journal_mode
 	_pragma _query_only _sync _synchronous _texttotime _time_format _time_integer_format _timeout _timezone
 	_txlock _vacuum`)
+
+// pragmas maps the options of mattn's driver that this one lacks to the pragmas that they set.
+var pragmas = map[string]string{
+	"_cache_size": "cache_size", "_case_sensitive_like": "case_sensitive_like", "_cslike": "case_sensitive_like",
+	"_defer_foreign_keys": "defer_foreign_keys", "_defer_fk": "defer_foreign_keys",
+	"_ignore_check_constraints": "ignore_check_constraints", "_locking_mode": "locking_mode", "_locking": "locking_mode",
+	"_recursive_triggers": "recursive_triggers", "_rt": "recursive_triggers", "_secure_delete": "secure_delete",
+}
+
+// adopt translates the options of mattn's and ncruces's drivers. It drops those that only configure such a driver.
+func adopt(options url.Values) {
+	for _, name := range slices.Sorted(maps.Keys(options)) {
+		switch value := options.Get(name); {
+		case value == "":
+			continue
+		case pragmas[name] != "":
+			options.Add("_pragma", pragmas[name]+"("+value+")")
+		case name == "_loc" && strings.EqualFold(value, "auto"):
+			options.Add("_timezone", "Local")
+		case name == "_loc":
+			options.Add("_timezone", value)
+		case name != "_mutex" && name != "_stmt_cache_size" && name != "_timefmt":
+			continue
+		}
+		options.Del(name)
+	}
+}
 
 // pathOfURI follows https://www.sqlite.org/uri.html.
 func pathOfURI(uri string) (string, error) {

@@ -48,6 +48,15 @@ func TestOpenForms(t *testing.T) {
 	}
 }
 
+func TestOptionsOfOtherDrivers(t *testing.T) {
+	t.Chdir(t.TempDir())
+	db := open(t, "file:shop.db?_cache_size=-64&_secure_delete=FAST&_rt=true&_cslike=1&_loc=auto&_mutex=full&_stmt_cache_size=9&_timefmt=sqlite")
+	const settings = `SELECT *, 'a' LIKE 'A' FROM pragma_cache_size, pragma_secure_delete, pragma_recursive_triggers`
+	if got, err := read(t.Context(), db, settings); err != nil || !slices.Equal(got, []string{"-64 2 1 0"}) {
+		t.Errorf("got %q, %v, want each pragma set", got, err)
+	}
+}
+
 func TestOpenRefusesForms(t *testing.T) {
 	for name, remedy := range map[string]string{
 		" \n":                       "name the database file",
@@ -56,6 +65,7 @@ func TestOpenRefusesForms(t *testing.T) {
 		"file:100%.db":              "%25",
 		"file:a%00b":                "NUL",
 		"shop.db?foreign_keys=on":   "_pragma=name(value)",
+		"shop.db?_cach_size=1":      `"_cach_size"`,
 		"shop.db?_fk":               "has no value",
 		"shop.db?_auth_pass=s3cret": "_pragma=name(value)",
 		"shop.db?password_file=/x":  `"password_file" is not supported, because SQLite has no login`,

@@ -3,7 +3,6 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"runtime"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -11,7 +10,8 @@ import (
 )
 
 // Compiling a statement of steady traffic costs more than running it, so the store keeps those few prepared.
-// That saves a third of the relay's CPU.
+// That saves a third of the relay's CPU. A caller's transaction gets none: package sql would keep a record of each
+// use until the commit.
 
 // preparedKey is the key of store.statements.
 type preparedKey struct {
@@ -52,20 +52,6 @@ func (p prepared) on(db dialect.DB) sqlstore.Querier { return preparedDB{db, p} 
 
 // in returns tx with the prepared statements.
 func (p prepared) in(tx *sql.Tx) dialect.Tx { return preparedTx{tx, p} }
-
-// try runs a prepared statement in a caller's transaction. It does nothing if p lacks the statement, or if tx is a
-// wrapper or belongs to another pool.
-func (p prepared) try(ctx context.Context, tx dialect.Tx, text string, args []any) (ran bool, _ error) {
-	plain, ok := tx.(*sql.Tx)
-	if !ok || p[text] == nil {
-		return false, nil
-	}
-	stmt := plain.StmtContext(ctx, p[text])
-	_, err := stmt.ExecContext(ctx, args...)
-	// If StmtContext has failed, every method of its result returns that error.
-	unbound := stmt.Close() //nolint:sqlclosecheck // its result matters
-	return err == nil || !errors.Is(err, unbound), err
-}
 
 type preparedDB struct {
 	db       dialect.DB

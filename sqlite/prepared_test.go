@@ -1,14 +1,14 @@
 package sqlite_test
 
 import (
-	"database/sql"
+	"log/slog"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/sqlite"
 )
@@ -27,62 +27,35 @@ func TestUnusedStoreClosesItsStatements(t *testing.T) {
 	})
 }
 
-// Either call at a service's start lets its inserts run prepared, also on a pool of one connection.
-func TestInsertsCompileOnce(t *testing.T) {
-	for _, start := range []string{"Migrate", "Inspect"} {
-		t.Run(start, func(t *testing.T) {
-			f := fresh(t, 1)
-			db, inserts := f.watchInserts()
-			store := bind(t, f.Tables)
-			if start == "Migrate" {
-				f.must2(store.Migrate(f.Context(), db))
-			} else {
-				f.must2(store.Inspect(f.Context(), db))
-			}
-			ready, later := f.message("a"), f.message("b")
-			later.Delay = time.Hour
-			f.OK(f.commit(store, db, ready))
-			f.OK(f.commit(store, db, later))
-			f.Is("which inserts were prepared", *inserts, "[true true]")
-
-			// After some errors, SQLite has rolled back, and a second try would commit on its own.
-			f.Is("the class of a duplicate", sqlite.Dialect{}.Classify(f.commit(store, db, ready)), dialect.Duplicate)
-			f.Is("inserts", len(*inserts), 3)
-		})
-	}
-}
-
-// An ORM may have its own pool for the same file.
-func TestInsertThroughAnotherPool(t *testing.T) {
+// A transaction keeps no objects for the calls that it repeats, as it would for each use of a pool's prepared statement.
+func TestLongTransactionStaysFlat(t *testing.T) {
+	const rounds = 500
 	f := fresh(t, 1)
-	f.must2(f.Store.Inspect(f.Context(), f.DB))
-	other, inserts := f.watchInserts()
-	f.OK(f.commit(f.Store, other, f.message("a")))
-	f.Is("which inserts were prepared", *inserts, "[false]")
-	f.Is("messages", len(f.ready(0)), 1)
-}
-
-// watchInserts returns a new pool of one connection, and a list that says for each insert of a message whether it was prepared.
-func (f *fixture) watchInserts() (db *sql.DB, prepared *[]bool) {
-	prepared = new([]bool)
-	db = sqlhook.Open(open(f.TB, f.DSN), sqlhook.Hooks{Before: func(s sqlhook.Statement) error {
-		if strings.Contains(s.SQL, "INSERT") && len(s.Args) > 8 {
-			*prepared = append(*prepared, s.Prepared)
-		}
-		return nil
-	}})
-	f.Cleanup(func() { f.OK(db.Close()) })
-	db.SetMaxOpenConns(1)
-	return db, prepared
-}
-
-// commit inserts a message in a transaction of its own, and returns the error of Insert.
-func (f *fixture) commit(store dialect.Store, db *sql.DB, m dialect.Message) error {
-	tx, err := db.BeginTx(f.Context(), nil)
+	box, err := outbox.New(f.DB, sqlite.New(), outbox.Config{Prefix: f.Tables.Prefix, Lanes: 1, Revisions: true, Logger: slog.New(slog.DiscardHandler)})
 	f.OK(err)
-	if err := store.Insert(f.Context(), tx, []dialect.Message{m}); err != nil {
-		f.OK(tx.Rollback())
-		return err
+	f.OK(box.Check(f.Context())) // as a service does at its start
+	tx, n := f.Begin(), 0
+	objectsAfterRounds := func() uint64 {
+		for range rounds {
+			n++
+			_, err := box.Enqueue(f.Context(), tx, outbox.Message{Topic: "t", Type: "t"}, outbox.Message{Topic: "t", Type: "t", Key: "k"})
+			f.OK(err)
+			f.must2(f.Store.Record(f.Context(), tx, "me", strconv.Itoa(n)))
+			f.must2(f.Store.(dialect.Reviser).Advance(f.Context(), tx, "me", dialect.Revision{Key: "k", Number: int64(n)}))
+		}
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return stats.HeapObjects
 	}
-	return tx.Commit()
+	// The rest of the process may grow once, but a leak shows each time.
+	before := objectsAfterRounds()
+	for range 5 {
+		after := objectsAfterRounds()
+		if after < before+rounds/2 {
+			return
+		}
+		before = after
+	}
+	t.Errorf("the transaction keeps objects for each of its %d rounds of calls", n)
 }

@@ -12,18 +12,30 @@ var _ dialect.Reviser = (*store)(nil)
 
 // All statements in this file find their row by the primary key.
 
-// takeSQL raises a key's last revision by the number of its messages, ?3. It changes no row if
-// ?4 is given and is not the next revision.
+// takeSQL and takeEndSQL enclose one takeValuesSQL for each key. They raise each key's last revision by the number
+// of its messages. They change no row if any revision is given and is not the next.
 const takeSQL = `
 INSERT INTO {revision} (key_hash, key, revision)
-SELECT ?1, ?2, ?3
-WHERE ?4 IN (0, 1) OR EXISTS (SELECT 1 FROM {revision} WHERE key_hash = ?1 AND key = ?2)
-ON CONFLICT (key_hash, key) DO UPDATE SET revision = revision + excluded.revision
-WHERE ?4 IN (0, revision + 1)`
+WITH k (key_hash, key, messages, given) AS (VALUES `
 
-// revisedValuesSQL is a row to insert after the key's revision was raised. Its revision is
-// the key's last one minus an offset.
-const revisedValuesSQL = `(?, ?, ?, ?, ?, ?, ?, ?, (SELECT revision FROM {revision} WHERE key_hash = ? AND key = ?) - ?, ?, ?)`
+const takeValuesSQL = `(?, ?, ?, ?)`
+
+const takeEndSQL = `)
+SELECT k.key_hash, k.key, k.messages FROM k
+WHERE NOT EXISTS (
+  SELECT 1 FROM k WHERE k.given <> 0
+  AND k.given <> 1 + ifnull((SELECT r.revision FROM {revision} AS r WHERE r.key_hash = k.key_hash AND r.key = k.key), 0))
+ON CONFLICT (key_hash, key) DO UPDATE SET revision = revision + excluded.revision`
+
+// insertRevisedSQL is like insertReadySQL, after the keys' revisions were raised. In place of its revision, a row has the
+// number of its key's later messages. A subquery in each row would take longer to compile than the rows to insert.
+const insertRevisedSQL = `
+INSERT INTO {ready} (` + enqueued + `)
+SELECT m.column1, m.column2, m.column3, m.column4, m.column5, m.column6, m.column7, m.column8,
+  (SELECT r.revision FROM {revision} AS r WHERE r.key_hash = m.column5 AND r.key = m.column4) - m.column9, m.column10, m.column11
+FROM (VALUES `
+
+const insertRevisedEndSQL = `) AS m`
 
 // Revise implements [dialect.Reviser]. Like [store.Insert], it cannot be interrupted.
 func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Message, runs []dialect.Run) (*dialect.Refusal, error) {
@@ -31,24 +43,34 @@ func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 		return nil, err
 	}
 	ctx = context.WithoutCancel(ctx)
-	for i := range runs {
-		run := &runs[i]
-		n, err := affected(tx.ExecContext(ctx, s.sql.take, run.KeyHash, run.Key, len(run.Messages), run.First))
-		if err != nil {
+	for done, step := 0, mostRows; done < len(runs); {
+		part := runs[done:min(done+step, len(runs))]
+		switch taken, err := s.take(ctx, tx, part); {
+		case err != nil:
 			return nil, err
-		}
-		if n == 0 {
-			return s.refuse(ctx, tx, runs, i)
+		case taken:
+			done += len(part)
+		case len(part) == 1:
+			return s.refuse(ctx, tx, runs, done)
+		default:
+			step = len(part) / 2 // to find the wrong run
 		}
 	}
-	behind := dialect.Behind(len(messages), runs)
 	var args []any
-	for i := range messages {
-		m := &messages[i]
-		args = append(args, m.Lane, m.ID[:], m.Topic, m.Key, m.KeyHash, m.Type, m.ContentType, m.Headers,
-			m.KeyHash, m.Key, behind[i], m.Replay, payloadOf(m))
+	for i, behind := range dialect.Behind(len(messages), runs) {
+		args = appendContent(args, &messages[i], behind)
 	}
-	return nil, s.insert(ctx, tx, s.sql.insertReady, s.sql.revisedValues, columns(revisedValuesSQL), args)
+	return nil, s.insert(ctx, tx, s.sql.insertRevised, readyValuesSQL, insertRevisedEndSQL, args)
+}
+
+// take raises the revisions of all the runs' keys or of none, and reports which.
+func (s *store) take(ctx context.Context, tx dialect.Tx, runs []dialect.Run) (bool, error) {
+	var args []any
+	for i := range runs {
+		args = append(args, runs[i].KeyHash, runs[i].Key, len(runs[i].Messages), runs[i].First)
+	}
+	n, err := affected(tx.ExecContext(ctx, s.sql.take+repeated(takeValuesSQL, len(runs))+s.sql.takeEnd, args...))
+	return n > 0, err
 }
 
 // giveBackSQL undoes takeSQL.

@@ -36,6 +36,8 @@ func plans(store dialect.Store) []sqlite.Statement {
 	complete := map[string]string{
 		"insertReady":     byName["readyValues"],
 		"insertScheduled": byName["scheduledValues"],
+		"insertRevised":   byName["readyValues"] + ", " + byName["readyValues"] + ") AS m",
+		"take":            "(?, ?, ?, ?), (?, ?, ?, ?)" + byName["takeEnd"],
 		"parked":          byName["parkedOrder"],
 		"selectParked":    byName["selectOrder"],
 		"selectDone":      byName["selectDoneOrder"],
@@ -48,12 +50,11 @@ func plans(store dialect.Store) []sqlite.Statement {
 			continue
 		case "lanesOfIDs", "selectParkedOfIDs", "selectDoneOfIDs", "findReadyOfIDs": // only by id, see below
 			continue
-		case "revisedValues": // see below
+		case "takeEnd": // part of take
 			continue
 		case "readyValues":
 			return append(
 				all,
-				sqlite.Statement{Name: "insertReady revised", Text: byName["insertReady"] + byName["revisedValues"]},
 				sqlite.Statement{Name: "parked by id", Text: byName["parked"] + byName["hasID"] + byName["parkedOrder"]},
 				sqlite.Statement{Name: "parked by key", Text: byName["parked"] + byName["hasKey"] + byName["parkedOrder"]},
 				sqlite.Statement{Name: "lanesOfIDs by id", Text: byName["lanesOfIDs"] + byName["hasID"]},
@@ -116,7 +117,7 @@ func bounded(detail, name string) bool {
 		return true
 	}
 	switch strings.Fields(detail)[1] {
-	case "l", "k", "json_each": // the lanes and the caller's lists
+	case "l", "k", "json_each", "2", "2-ROW": // the lanes and the caller's lists
 		return true
 	case "m": // the rows of a range, read before
 		return true

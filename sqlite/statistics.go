@@ -42,7 +42,7 @@ func (s *store) analyzed(ctx context.Context, q sqlstore.Querier, query string) 
 // repairEvery is the shortest time between two looks at the statistics.
 const repairEvery = time.Second
 
-// repairStatistics deletes misleading statistics, unless it has just looked. Claims, settles, heartbeats and purges call it.
+// repairStatistics deletes misleading statistics, unless it has just looked. Claims, settles, heartbeats, purges and repairs call it.
 // A failure must not stop delivery, so only [store.inspectStatistics] reports what stays.
 //
 //nolint:forbidigo // this clock only limits how often the store looks

@@ -29,8 +29,6 @@ type store struct {
 	spans sync.Map
 	// statements holds the result of each call of PrepareContext, by [preparedKey].
 	statements sync.Map
-	// inserts holds the inserts of one message. It is nil until Migrate or Inspect has found the tables.
-	inserts atomic.Pointer[prepared]
 	// unpackable is how many more reads will skip readPacked, after a batch could not be packed.
 	unpackable atomic.Int64
 }

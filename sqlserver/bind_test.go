@@ -59,36 +59,6 @@ func typed(v any) bool {
 	return false
 }
 
-// pool is a database/sql driver that hands statements to a recorder.
-type pool struct {
-	driver.Conn
-	*recorder
-}
-
-func (p pool) Connect(context.Context) (driver.Conn, error)                 { return p, nil }
-func (p pool) BeginTx(context.Context, driver.TxOptions) (driver.Tx, error) { return p, nil }
-func (pool) CheckNamedValue(*driver.NamedValue) error                       { return nil }
-func (pool) Driver() driver.Driver                                          { return nil }
-func (pool) Commit() error                                                  { return nil }
-func (pool) Close() error                                                   { return nil }
-
-func (p pool) ExecContext(ctx context.Context, query string, named []driver.NamedValue) (driver.Result, error) {
-	args := make([]any, len(named))
-	for i := range named {
-		args[i] = named[i].Value
-	}
-	return p.recorder.ExecContext(ctx, query, args...)
-}
-
-// TestNullsHaveTypes covers the only statement with NULL arguments, without any server.
-func TestNullsHaveTypes(t *testing.T) {
-	db := sql.OpenDB(pool{recorder: new(recorder)})
-	defer db.Close()
-	if err := bind(t).WriteAudit(t.Context(), db, dialect.AuditEntry{}); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func bind(t *testing.T) dialect.Store {
 	t.Helper()
 	return storetest.Bound(t, sqlserver.New(), dialect.Tables{Prefix: "outbox", Lanes: 16})

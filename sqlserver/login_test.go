@@ -24,6 +24,7 @@ func TestOpenOptions(t *testing.T) {
 		"sqlserver://me:s3cret@host?sslmode=require":         {`"sslmode"`},
 		"server=host;encrypt=disable;token_file=" + file:     {"token_file", "encrypt=disable"},
 		"sqlserver://host?Trust+Server+Certificate=false":    {`"trust server certificate"`},
+		"server=host;user id=me password=s3cret":             {"with semicolons"},
 		"server=host;user id=me;password=a;s3cret":           {"after the password"},
 		"sqlserver://host?password=a&s3cret=b":               {"after the password"},
 		pairs + "database=db;ApplicationIntent=readonly":     {`"applicationintent"`, "ReadOnly"},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/microsoft/go-mssqldb/msdsn"
 
+	"github.com/outbox-suite/outbox/internal/engines/login"
 	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
@@ -83,7 +84,9 @@ func Open(dsn string) (*sql.DB, error) {
 
 // errDSN replaces driver errors that might quote the DSN.
 var errDSN = errors.New("dsn cannot be parsed: write it as sqlserver://user:password@host:port?database=name&option=value, " +
-	"with special characters percent-encoded, with the options of go-mssqldb")
+	"with special characters percent-encoded, or as server=host;user id=name;password=\"in quotes\";database=name, with the options of go-mssqldb")
+
+var errPairs = errors.New("dsn has its password inside another option's value: separate the options with semicolons, or in a URL with &")
 
 // parse reads a DSN and adds encrypt=true if the option is absent. The driver ignores the
 // case of option names and refuses duplicates.
@@ -98,6 +101,11 @@ func parse(dsn string) (msdsn.Config, error) {
 	}
 	if config.Host == "" {
 		return config, errDSN
+	}
+	for name, value := range config.Parameters {
+		if name != msdsn.Password && name != msdsn.ChangePassword && login.HasPassword(value) {
+			return config, errPairs
+		}
 	}
 	if _, given := config.Parameters[msdsn.Encrypt]; given {
 		return config, nil

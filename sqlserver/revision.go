@@ -15,17 +15,36 @@ var _ dialect.Reviser = (*store)(nil)
 // All statements in this file use the primary key. An exact revision is read under the row's lock, and
 // the write that follows goes to the same row.
 
-const beginRevisionSQL = `
--- Creates a key's row. If another transaction wins the race, only this statement fails; see
--- record.
+// runList is a list of keys, each with a number.
+const runList = `OPENJSON(@p1) WITH (nth int '$.n', key_hash bigint '$.h', message_key varchar(max) '$.k', number bigint '$.r') AS n`
+
+// runKey is the key of an entry in runList, and ofRun finds its row.
+var (
+	runKey = `CAST(` + hexBytes(`n.message_key`) + ` AS varbinary(512))`
+	ofRun  = `k.key_hash = n.key_hash AND k.[key] = ` + runKey
+)
+
+var beginRevisionSQL = `
+-- Creates keys' rows. If another transaction wins the race for one, only this statement fails; see
+-- record. Without TOP, the server would ignore ORDER BY.
 SET XACT_ABORT OFF;
 INSERT INTO {revision} (key_hash, [key], revision)
-SELECT @p1, @p2, 0
-WHERE NOT EXISTS (SELECT 1 FROM {revision} AS k ` + seekPK + ` WHERE k.key_hash = @p1 AND k.[key] = @p2)`
+SELECT TOP (@p2) n.key_hash, ` + runKey + `, 0
+FROM ` + runList + `
+WHERE NOT EXISTS (SELECT 1 FROM {revision} AS k ` + seekPK + ` WHERE ` + ofRun + `)
+ORDER BY n.nth`
 
-const raiseRevisionSQL = `
--- Waits for another producer of the key.
-UPDATE {revision} SET revision = revision + @p3 WHERE key_hash = @p1 AND [key] = @p2`
+var raiseRevisionSQL = `
+-- Waits for other producers of the keys. The loop follows the list.
+UPDATE k SET revision = k.revision + n.number
+FROM ` + runList + `
+INNER LOOP JOIN {revision} AS k ` + seekPK + ` ON ` + ofRun
+
+var revisionsSQL = `
+-- Reads rows that raiseRevision has locked.
+SELECT k.[key], k.revision
+FROM ` + runList + `
+INNER LOOP JOIN {revision} AS k ` + seekPK + ` ON ` + ofRun
 
 var reviseSQL = `
 -- Like insert, but runs after raiseRevision. In the list, revision counts the key's later
@@ -37,17 +56,23 @@ SELECT ` + strings.Replace(messageColumns, `m.revision`, `
 FROM ` + messageList + ` AS m
 ORDER BY m.nth`
 
-// Revise takes two statements per key, to create its row and raise its revision, and usually one to insert. If any run
-// specifies its first revision, tx must be able to run queries.
+// Revise takes two statements for each thousand keys, to create their rows and raise their revisions, and usually one
+// to insert. If any run specifies its first revision, it takes up to two more, and tx must be able to run queries.
 func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Message, runs []dialect.Run) (*dialect.Refusal, error) {
-	create := func(run *dialect.Run) error { return begin(ctx, tx, s.sql.beginRevision, run.KeyHash, []byte(run.Key)) }
-	raise := func(run *dialect.Run) error {
-		return sqlstore.Exec(ctx, tx, s.sql.raiseRevision, run.KeyHash, []byte(run.Key), int64(len(run.Messages)))
+	revisions := sqlstore.Revisions{
+		Tx:     tx,
+		Create: func(runs []dialect.Run) error { return s.beginRevisions(ctx, tx, runs) },
+		Add: func(runs []dialect.Run, numbers []int64) error {
+			return sqlstore.Exec(ctx, tx, s.sql.raiseRevision, runEntries(runs, numbers))
+		},
+		Read: func(q sqlstore.Querier, runs []dialect.Run) ([]sqlstore.KeyRevision, error) {
+			return sqlstore.Query(ctx, q, sqlstore.KeyRevisionColumns, s.sql.revisions, runEntries(runs, nil))
+		},
+		Last: func(run *dialect.Run) (int64, error) {
+			return s.LastRevision(ctx, tx, dialect.Revision{Key: run.Key, KeyHash: run.KeyHash})
+		},
 	}
-	last := func(run *dialect.Run) (int64, error) {
-		return s.LastRevision(ctx, tx, dialect.Revision{Key: run.Key, KeyHash: run.KeyHash})
-	}
-	if refusal, err := sqlstore.RaiseRevisions(runs, create, raise, last); refusal != nil || err != nil {
+	if refusal, err := revisions.Raise(runs); refusal != nil || err != nil {
 		return refusal, err
 	}
 	behind := dialect.Behind(len(messages), runs)
@@ -64,6 +89,38 @@ func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 		b.rows[len(b.rows)-1].Revision = &behind[i]
 	}
 	return nil, b.send(ctx, tx)
+}
+
+// beginRevisions creates the keys' missing rows. A second duplicate proves a hidden row only for a single
+// key, so it splits a list that has lost two races.
+func (s *store) beginRevisions(ctx context.Context, tx dialect.Tx, runs []dialect.Run) error {
+	err := begin(ctx, tx, s.sql.beginRevision, runEntries(runs, nil), int64(len(runs)))
+	if !errors.Is(err, errHidden) || len(runs) == 1 {
+		return err
+	}
+	half := len(runs) / 2
+	if err := s.beginRevisions(ctx, tx, runs[:half]); err != nil {
+		return err
+	}
+	return s.beginRevisions(ctx, tx, runs[half:])
+}
+
+// runEntries returns the argument of runList. There may be no numbers.
+func runEntries(runs []dialect.Run, numbers []int64) any {
+	type entry struct {
+		N      int    `json:"n"`
+		Hash   int64  `json:"h"`
+		Key    string `json:"k"`
+		Number int64  `json:"r"`
+	}
+	list := make([]entry, len(runs))
+	for i := range runs {
+		list[i] = entry{N: i, Hash: runs[i].KeyHash, Key: sqlstore.Hex(runs[i].Key)}
+	}
+	for i, n := range numbers {
+		list[i].Number = n
+	}
+	return asJSON(list)
 }
 
 const lastRevisionSQL = `

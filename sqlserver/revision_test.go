@@ -28,7 +28,7 @@ func TestReviseSends(t *testing.T) {
 	if refusal, err := reviser.Revise(t.Context(), r, messages, runs); err != nil || refusal != nil {
 		t.Fatalf("Revise returned %v, %v, want no refusal and no error", refusal, err)
 	}
-	want := []string{"SET XACT_ABORT OFF;", "UPDATE [outbox_revision]", "SET XACT_ABORT OFF;", "UPDATE [outbox_revision]", "INSERT INTO [outbox] "}
+	want := []string{"SET XACT_ABORT OFF;", "UPDATE k SET revision", "INSERT INTO [outbox] "}
 	if len(r.queries) != len(want) {
 		t.Fatalf("got the queries %q, want %q", r.queries, want)
 	}
@@ -37,11 +37,11 @@ func TestReviseSends(t *testing.T) {
 			t.Errorf("query %d is %q, want %q", i, r.queries[i], text)
 		}
 	}
-	if got, want := fmt.Sprint(r.args[1], r.args[3]), fmt.Sprint([]any{int64(1), []byte("a"), int64(1)}, []any{int64(2), []byte("b"), int64(2)}); got != want {
+	if got, want := fmt.Sprint(r.args[1]...), `[{"n":0,"h":1,"k":"61","r":1},{"n":1,"h":2,"k":"62","r":2}]`; got != want {
 		t.Errorf("arguments %s, want %s", got, want)
 	}
 	var list []struct{ Revision int64 }
-	if err := json.Unmarshal([]byte(r.args[4][0].(mssql.VarCharMax)), &list); err != nil {
+	if err := json.Unmarshal([]byte(r.args[2][0].(mssql.VarCharMax)), &list); err != nil {
 		t.Fatal(err)
 	}
 	if got := fmt.Sprint(list); got != "[{1} {0} {0}]" {
@@ -53,11 +53,16 @@ func TestReviseSends(t *testing.T) {
 	if _, err := reviser.Revise(t.Context(), r, messages, runs); err != nil || len(r.queries) != len(want)+1 || r.queries[0] != r.queries[1] {
 		t.Errorf("after a duplicate key row Revise sent %q and returned %v, want one retry and no error", r.queries, err)
 	}
+	// Nor are two such rows.
+	r = &recorder{err: duplicate, times: 2}
+	if _, err := reviser.Revise(t.Context(), r, messages, runs); err != nil {
+		t.Errorf("after two lost races Revise returned %v, want no error", err)
+	}
 	// A row outside the snapshot is a conflict, because the update would miss it.
 	r = &recorder{err: duplicate}
 	_, err := reviser.Revise(t.Context(), r, messages, runs)
-	if got := sqlserver.New().Classify(err); got != dialect.Conflict || len(r.queries) != 2 {
-		t.Errorf("with a row outside the snapshot Revise sent %q and returned %v (%v), want a conflict after two queries", r.queries, err, got)
+	if got := sqlserver.New().Classify(err); got != dialect.Conflict || len(r.queries) != 4 {
+		t.Errorf("with a row outside the snapshot Revise sent %q and returned %v (%v), want a conflict after two tries of the list and two of its first key", r.queries, err, got)
 	}
 	// Given revisions are compared before any update.
 	r = &recorder{}

@@ -73,6 +73,7 @@ type statements struct {
 	record, recorded, choosePurgeInbox, purgeInbox     string
 	verify, recordAfter                                string
 	beginRevision, raiseRevision, lastRevision, revise string
+	revisions                                          string
 	beginProgress, lastProgress, setProgress, progress string
 	writeAudit, audit                                  string
 	viewLanes, viewDone, viewReasons, viewMessage      string
@@ -126,6 +127,7 @@ func render(t dialect.Tables) statements {
 		record: x(recordSQL), recorded: x(recordedSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
 		verify: x(verifySQL), recordAfter: x(recordAfterSQL),
 		beginRevision: x(beginRevisionSQL), raiseRevision: x(raiseRevisionSQL), lastRevision: x(lastRevisionSQL), revise: x(reviseSQL),
+		revisions:     x(revisionsSQL),
 		beginProgress: x(beginProgressSQL), lastProgress: x(lastProgressSQL), setProgress: x(setProgressSQL), progress: x(progressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),
 		viewLanes: x(viewLanesSQL), viewDone: x(viewDoneSQL), viewReasons: x(viewReasonsSQL), viewMessage: x(viewMessageSQL),

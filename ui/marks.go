@@ -8,7 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf8"
+
+	"github.com/outbox-suite/outbox/internal/helpers/text"
 )
 
 // A mark such as ‹CR› or ‹U+202E› stands for a character that would mislead if it were shown as it is. Every
@@ -70,49 +71,36 @@ func (st style) looks(s string, yield func(rune, look)) {
 	rightToLeft := strings.ContainsFunc(s, func(r rune) bool {
 		return unicode.In(r, unicode.Arabic, unicode.Hebrew, unicode.Syriac, unicode.Thaana) && unicode.IsLetter(r)
 	})
-	var before, after rune // 0 at an end
-	for i, r := range s {
-		_, size := utf8.DecodeRuneInString(s[i:])
-		if after, size = utf8.DecodeRuneInString(s[i+size:]); size == 0 {
-			after = 0
-		}
+	for i, c := range text.Chars(s) {
 		switch {
-		case unicode.Is(unicode.Zs, r):
-			yield(r, st.lookOfSpace(before, r, after))
-		case r == markStart && leadingMark.MatchString(s[i:]), !st.shows(before, r, after, rightToLeft):
-			yield(r, marked)
+		case c.IsSpace():
+			yield(c.Rune, st.lookOfSpace(c))
+		case c.Rune == markStart && leadingMark.MatchString(s[i:]), !st.shows(c, rightToLeft):
+			yield(c.Rune, marked)
 		default:
-			yield(r, asItIs)
+			yield(c.Rune, asItIs)
 		}
-		before = r
 	}
 }
 
-// shows reports whether r is visible, or is ordinary where it stands.
-func (st style) shows(before, r, after rune, rightToLeft bool) bool {
-	switch {
-	case r == '\n', r == '\t':
+// shows reports whether c is visible, or is ordinary where it stands.
+func (st style) shows(c text.Char, rightToLeft bool) bool {
+	switch c.Rune {
+	case '\n', '\t':
 		return st == asBlock
-	case unicode.Is(unicode.Join_Control, r): // they shape Persian and Indic words, and emoji
-		return after != 0 && before >= utf8.RuneSelf && unicode.In(before, unicode.Arabic, unicode.Syriac, unicode.M, unicode.So, unicode.Sk)
-	case r == '\u200e', r == '\u200f', r == '\u061c': // these only place punctuation
+	case '\u200e', '\u200f', '\u061c': // these only place punctuation
 		return rightToLeft && st != asName
-	case unicode.Is(unicode.Variation_Selector, r):
-		return before >= utf8.RuneSelf || after == '\u20e3' // or on a keycap
 	}
-	return unicode.IsPrint(r) && !unicode.Is(unicode.Other_Default_Ignorable_Code_Point, r)
+	return !c.Misleads() || c.Rune == unicode.ReplacementChar
 }
 
-func (st style) lookOfSpace(before, r, after rune) look {
-	isBlank := func(r rune) bool { return r == 0 || unicode.Is(unicode.Zs, r) }
-	isPlain := func(r rune) bool { return r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r)) }
-	collapses := isBlank(before) || isBlank(after)
+func (st style) lookOfSpace(c text.Char) look {
 	switch {
-	case st == asBlock, r == ' ' && !collapses:
+	case st == asBlock, c.Rune == ' ' && !c.Stray():
 		return asItIs
-	case st == asName && (collapses || isPlain(before) && isPlain(after)):
+	case st == asName && (c.Stray() || c.Misleads()):
 		return marked
-	case st == asName, r == ' ' && before != 0 && after != 0:
+	case st == asName, c.Rune == ' ' && c.Before != 0 && c.After != 0:
 		return shaded
 	}
 	return asItIs

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -13,7 +14,9 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/need"
 )
 
 // importSection returns an engine's section of docs/switch/adopting.md.
@@ -60,6 +63,31 @@ func linesOf(t *testing.T, db *sql.DB, statement string) (lines []string) {
 	return lines
 }
 
+// In a shell without a locale, MySQL's client would replace the characters of a key.
+func TestImportWithMySQLsClient(t *testing.T) {
+	for _, server := range containers.Servers(t, "mariadb") {
+		if _, err := exec.LookPath("mariadb"); err != nil {
+			need.Missing(t, "dump-tools", "install MariaDB's client")
+		}
+		line := regexp.MustCompile(`mysql (--.*) shop <`).FindStringSubmatch(importSection(t, "MySQL and MariaDB"))
+		u := serverURL(t, server)
+		password, _ := u.User.Password()
+		client := exec.CommandContext(t.Context(), "mariadb", append(strings.Fields(line[1]), "--protocol=tcp", "-h", u.Hostname(), "-P", u.Port(), "-u", u.User.Username())...)
+		client.Env = []string{"LC_ALL=C", "MYSQL_PWD=" + password}
+		const key = "Müller 日本 😀 \\"
+		client.Stdin = strings.NewReader(fmt.Sprintf("SELECT JSON_OBJECT('topic', 't', 'type', 't', 'key', CONVERT(x'%x' USING utf8mb4));", key))
+		exported, err := client.Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := cmdtest.Migrated(t)
+		s.OK(string(exported), "enqueue")
+		if got := s.Deliver(); len(got) != 1 || got[0].Subject != key {
+			t.Errorf("published %+v, want the key %q", got, key)
+		}
+	}
+}
+
 // TestImport imports both layouts as docs/switch/adopting.md says, with an interruption and a
 // relay in between.
 func TestImport(t *testing.T) {
@@ -67,22 +95,22 @@ func TestImport(t *testing.T) {
 		s.OK("", "migrate")
 		const rows = 25
 		queries := importQueries(t, engine)
-		exec := func(statement string) { t.Helper(); execSQL(s, statement) }
-		exec(`CREATE TABLE outboxevent (id CHAR(36) PRIMARY KEY, aggregatetype VARCHAR(255) NOT NULL, aggregateid VARCHAR(255) NOT NULL,
+		run := func(statement string) { t.Helper(); execSQL(s, statement) }
+		run(`CREATE TABLE outboxevent (id CHAR(36) PRIMARY KEY, aggregatetype VARCHAR(255) NOT NULL, aggregateid VARCHAR(255) NOT NULL,
 			type VARCHAR(255) NOT NULL, payload JSON NOT NULL, created_at INTEGER NOT NULL)`)
 		if engine == "PostgreSQL" {
-			exec(`ALTER TABLE outboxevent ALTER id TYPE uuid USING id::uuid, ALTER payload TYPE jsonb`)
+			run(`ALTER TABLE outboxevent ALTER id TYPE uuid USING id::uuid, ALTER payload TYPE jsonb`)
 		}
-		exec(`CREATE TABLE messages (id INTEGER PRIMARY KEY, topic VARCHAR(255) NOT NULL, entity VARCHAR(255) NOT NULL,
+		run(`CREATE TABLE messages (id INTEGER PRIMARY KEY, topic VARCHAR(255) NOT NULL, entity VARCHAR(255) NOT NULL,
 			event VARCHAR(255) NOT NULL, body VARCHAR(2000) NOT NULL, status VARCHAR(255) NOT NULL)`)
 		for i := range rows {
 			// The ids sort differently from the rows, and the payload exceeds a line of base64.
 			body := fmt.Sprintf(`{"n": %d, "text": "it''s é %s"}`, i, strings.Repeat("long ", 40))
-			exec(fmt.Sprintf(`INSERT INTO outboxevent VALUES ('%08x-0000-4000-8000-000000000000', 'orders', 'order-%d', 'order.changed', '%s', %d)`,
+			run(fmt.Sprintf(`INSERT INTO outboxevent VALUES ('%08x-0000-4000-8000-000000000000', 'orders', 'order-%d', 'order.changed', '%s', %d)`,
 				(i*7)%rows, i%3, body, i))
-			exec(fmt.Sprintf(`INSERT INTO messages VALUES (%d, 'orders', 'order-%d', 'order.changed', '%s', 'pending')`, i+1, i%3, body))
+			run(fmt.Sprintf(`INSERT INTO messages VALUES (%d, 'orders', 'order-%d', 'order.changed', '%s', 'pending')`, i+1, i%3, body))
 		}
-		exec(`INSERT INTO messages VALUES (1000, 'orders', 'order-1', 'order.changed', '{}', 'sent')`)
+		run(`INSERT INTO messages VALUES (1000, 'orders', 'order-1', 'order.changed', '{}', 'sent')`)
 		for n, statement := range queries {
 			lines := func() []string { t.Helper(); return linesOf(t, db, statement) }
 			all := lines()

@@ -3,6 +3,7 @@ package main
 import (
 	"database/sql"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -89,7 +90,7 @@ func TestSchemaForTools(t *testing.T) {
 	for tool, want := range map[string]string{
 		"flyway":    "-- version 4: ",
 		"goose":     "-- +goose Up\n\n-- version 4: ",
-		"liquibase": "--liquibase formatted sql\n\n--changeset outbox:version-4\n-- version 4: ",
+		"liquibase": "-- liquibase formatted sql\n\n-- changeset outbox:version-4\n-- version 4: ",
 	} {
 		if out := s.OK("", "schema", "--engine", "mysql", "--from", "3", "--tool", tool); !strings.HasPrefix(out, want) {
 			t.Errorf("the script for %s should begin with %q:\n%s", tool, want, out)
@@ -98,6 +99,24 @@ func TestSchemaForTools(t *testing.T) {
 	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "mysql", "--tool", "gose"}, "use goose, ")
 	for _, flag := range []string{"--grants", "--json"} {
 		s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "mysql", "--tool", "goose", flag}, "leave out --grants and --json")
+	}
+}
+
+// TestSchemaAvoidsWhatSqlcRefuses guards against the known causes. The tests in test/clients run sqlc itself.
+func TestSchemaAvoidsWhatSqlcRefuses(t *testing.T) {
+	s := cmdtest.With(t, nil)
+	for engine, refused := range map[string]string{
+		"mysql":    `(?m)DEFAULT \(UTC_TIMESTAMP|^--\S|^DELIMITER|^CREATE PROCEDURE`,
+		"postgres": `(?m)^/$`,
+	} {
+		for _, tool := range []string{"", "goose", "golang-migrate", "atlas", "flyway", "liquibase"} {
+			for _, form := range []string{"--partition-done=day", "--routines"} {
+				read, _, _ := strings.Cut(s.OK("", "schema", "--engine", engine, "--tool", tool, form), "\n-- +migrate Down\n")
+				if found := regexp.MustCompile(refused).FindString(read); found != "" {
+					t.Errorf("%s, tool %q, %s: sqlc cannot read %q", engine, tool, form, found)
+				}
+			}
+		}
 	}
 }
 

@@ -85,6 +85,16 @@ func TestNoSecretIsShown(t *testing.T) {
 		"SQLServerClosed":   "sqlserver://app:" + marker + "@127.0.0.1:1?database=shop&dial+timeout=1",
 		"SQLServerPort":     "sqlserver://app:" + marker + "@127.0.0.1:port?database=shop",
 		"SQLServerPassword": "sqlserver://app@127.0.0.1:1?password=" + marker + "&dial+timeout=1",
+		"MySQLNoAddress":    "app:" + marker + "@/shop?dial_address=127.0.0.1:1",
+		"PairsNoEngine":     "user=app password=" + marker,
+		"PairsClosed":       "host=127.0.0.1 port=1 user=app password=" + marker,
+		"PairsEmptyUser":    "host=127.0.0.1 port=1 user= password=" + marker,
+		"PairsSpace":        "host=127.0.0.1 port=1 password=a " + marker + " user=app",
+		"PairsOpenQuote":    "host=127.0.0.1 port=1 password='a " + marker,
+		"SemicolonsClosed":  "server=127.0.0.1,1;user id=app;dial timeout=1;password=" + marker,
+		"SemicolonsTorn":    "server=127.0.0.1,1;user id=app;password=a;" + marker,
+		"SemicolonsMissing": "user id=app;dial timeout=1;server=127.0.0.1 password=" + marker,
+		"BracesOpen":        "odbc:server=127.0.0.1;port=1;password={" + marker,
 		"OracleClosed":      "oracle://app:" + marker + "@127.0.0.1:1/shop",
 		"OraclePort":        "oracle://app:" + marker + "@127.0.0.1:port/shop",
 	} {
@@ -118,6 +128,17 @@ func TestNoSecretIsShown(t *testing.T) {
 
 // TestNoPayloadIsLogged makes publishes fail at debug level, with the marker in payload, header
 // and URL.
+func TestMisplacedDSNIsNotShown(t *testing.T) {
+	s := cmdtest.New(t)
+	for _, dsn := range []string{"postgres://app:hunter2@db/shop", "host=db password=hunter2", `server=db;Pwd="hunter2" for flag -x`} {
+		for _, args := range [][]string{{"status", "--lanes", dsn}, {"relay", "--workers", dsn}, {"status", "--json=" + dsn}} {
+			if said := s.Fails(cli.ExitUsage, "", args, "invalid"); strings.Contains(said, "hunter2") {
+				t.Errorf("%s shows the password: %s", args[1], said)
+			}
+		}
+	}
+}
+
 func TestNoPayloadIsLogged(t *testing.T) {
 	for _, publish := range []string{
 		"nats://app:" + marker + "@127.0.0.1:1", "nats://" + marker + "@127.0.0.1:1",

@@ -12,9 +12,16 @@ const writeAuditSQL = `INSERT INTO {audit} (written_at, id, ended, who, action, 
 	VALUES ({now}, ?, ?, ?, ?, ?, ?, ?, ?)`
 
 // WriteAudit implements [dialect.Auditor].
-func (s *store) WriteAudit(ctx context.Context, db dialect.DB, e dialect.AuditEntry) error {
-	_, err := db.ExecContext(ctx, s.expand(writeAuditSQL), e.ID[:], e.Ended, e.Who, e.Action, e.Selection, e.Why, e.Changed, e.Failure)
-	return err
+func (s *store) WriteAudit(ctx context.Context, db dialect.DB, entries ...dialect.AuditEntry) error {
+	return write(ctx, db, func(tx *sql.Tx) error {
+		for _, e := range entries {
+			_, err := tx.ExecContext(ctx, s.expand(writeAuditSQL), e.ID[:], e.Ended, e.Who, e.Action, e.Selection, e.Why, e.Changed, e.Failure)
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // auditSQL joins each action's first entry, b, with its second, e.

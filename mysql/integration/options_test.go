@@ -28,6 +28,7 @@ func TestOptions(t *testing.T) {
 			"PaddedChars":      {"sql_mode", "'STRICT_TRANS_TABLES,PAD_CHAR_TO_FULL_LENGTH'"},
 			"RejectReadOnly":   {"rejectReadOnly", "true"},
 			"ColumnsWithAlias": {"columnsWithAlias", "true"},
+			"MultiStatements":  {"multiStatements", "true", "timeTruncate", "1h"},
 			"Compressed":       {"compress", "true"},
 		} {
 			t.Run(name, func(t *testing.T) {

@@ -39,6 +39,17 @@ func (f *fixture) done(at string, n int) {
 		FROM n CROSS JOIN n AS m WHERE m.i <= 1 + FLOOR((? - 1) / 1000) AND n.i <= LEAST(?, 1000)`, n, n)
 }
 
+func TestPartitioningKeepsUsersColumns(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		// MySQL has invisible columns since 8.0.23.
+		f.Exec(`ALTER TABLE {done} ADD tenant INT, ADD twice INT AS (tenant * 2), ADD note INT /*!80023 INVISIBLE */ /*M! INVISIBLE */`)
+		f.done(`UTC_TIMESTAMP(6)`, 1)
+		f.Exec(`UPDATE {done} SET tenant = 2, note = 3`)
+		f.partition()
+		f.Is("the user's columns", f.List(`SELECT tenant, twice, note FROM {done}`), "[2 4 3]")
+	})
+}
+
 // TestPartitions partitions a plain done table, then drops whole days.
 func TestPartitions(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {

@@ -33,6 +33,7 @@ var engine = &storetest.Engine{
 	KeepHints:    trustHints,
 	PollEvery:    120 * time.Millisecond, // InnoDB refreshes innodb_trx only after 100 ms without a read
 	KeepsRenewal: true,
+	ListsChanges: true,
 	TwinReason:   sqlstore.SurfacedTwice,
 }
 
@@ -45,7 +46,7 @@ func TestStore(t *testing.T) {
 func TestStoreOddNames(t *testing.T) {
 	level.Long(t, "repeats the store suite")
 	newest(t, "mariadb", func(t *testing.T, server *containers.Server) {
-		storetest.Run(t, func(t *testing.T) *storetest.Fixture { return unmigrated(t, server.DSN).WithOddNames() })
+		storetest.RunWithUsersColumns(t, func(t *testing.T) *storetest.Fixture { return unmigrated(t, server.DSN).WithOddNames() })
 	})
 }
 

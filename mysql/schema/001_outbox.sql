@@ -8,6 +8,8 @@
 -- not affect it. The mysql client shows it with --skip-binary-as-hex. Times are UTC. Each
 -- statement ends with a semicolon at the end of a line. After an interruption, run this
 -- file again: DDL commits implicitly, so the version stays 0 until the end.
+--
+-- ADDTIME adds nothing. It is there because sqlc cannot read UTC_TIMESTAMP alone as a default.
 
 -- meta: one row.
 CREATE TABLE IF NOT EXISTS {meta} (
@@ -41,13 +43,13 @@ CREATE TABLE IF NOT EXISTS {ready} (
     content_type VARBINARY(255) NOT NULL DEFAULT 'application/json',
     -- A JSON object of strings, stored verbatim.
     headers      MEDIUMBLOB     NOT NULL DEFAULT ('{}'),
-    created_at   DATETIME(6)    NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    created_at   DATETIME(6)    NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     -- The optional revision of the entity that the key names.
     revision     BIGINT,
     -- How often an operator replayed the message.
     replay       INT            NOT NULL DEFAULT 0,
     -- When the message was inserted, surfaced or replayed.
-    ready_at     DATETIME(6)    NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    ready_at     DATETIME(6)    NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     payload      LONGBLOB,
     -- Stores messages in the order that relays read them.
     PRIMARY KEY (lane, seq),
@@ -76,7 +78,7 @@ CREATE TABLE IF NOT EXISTS {parked} (
     type         VARBINARY(255)  NOT NULL,
     content_type VARBINARY(255)  NOT NULL DEFAULT 'application/json',
     headers      MEDIUMBLOB      NOT NULL DEFAULT ('{}'),
-    created_at   DATETIME(6)     NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    created_at   DATETIME(6)     NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     revision     BIGINT,
     replay       INT             NOT NULL DEFAULT 0,
     state        VARBINARY(9)    NOT NULL DEFAULT 'scheduled',
@@ -89,7 +91,7 @@ CREATE TABLE IF NOT EXISTS {parked} (
     available_at DATETIME(6),
     -- The last error.
     reason       VARBINARY(2000),
-    parked_at    DATETIME(6)     NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    parked_at    DATETIME(6)     NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     payload      LONGBLOB,
     -- The id while the message is scheduled, for the unique key below.
     scheduled_id BINARY(16)      GENERATED ALWAYS AS (CASE WHEN state = 'scheduled' THEN id END) STORED,
@@ -117,7 +119,7 @@ CREATE TABLE IF NOT EXISTS {parked} (
 -- done: published, discarded and expired messages, kept for the retention period. An expired
 -- message has the outcome discarded. The purge removes the oldest first.
 CREATE TABLE IF NOT EXISTS {done} (
-    done_at      DATETIME(6)    NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    done_at      DATETIME(6)    NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     pos          BIGINT         NOT NULL AUTO_INCREMENT,
     lane         INT            NOT NULL,
     seq          BIGINT,
@@ -165,7 +167,7 @@ WHERE a.n * 32 + b.n < {lanes} AND NOT EXISTS (SELECT 1 FROM {lane} AS l WHERE l
 CREATE TABLE IF NOT EXISTS {inbox} (
     consumer    VARBINARY(512)  NOT NULL,
     message_id  VARBINARY(2048) NOT NULL,
-    recorded_at DATETIME(6)     NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    recorded_at DATETIME(6)     NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     PRIMARY KEY (consumer, message_id),
     -- For the purge.
     KEY {name:inbox_recorded_at} (recorded_at)

@@ -7,7 +7,7 @@
 -- audit: each action has two rows with the same id, for its start and its result.
 CREATE TABLE IF NOT EXISTS {audit} (
     pos        BIGINT          NOT NULL AUTO_INCREMENT PRIMARY KEY,
-    written_at DATETIME(6)     NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    written_at DATETIME(6)     NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     id         BINARY(16)      NOT NULL,
     -- 1 in the result row.
     ended      TINYINT         NOT NULL,

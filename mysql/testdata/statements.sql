@@ -9,6 +9,8 @@
 -- not affect it. The mysql client shows it with --skip-binary-as-hex. Times are UTC. Each
 -- statement ends with a semicolon at the end of a line. After an interruption, run this
 -- file again: DDL commits implicitly, so the version stays 0 until the end.
+--
+-- ADDTIME adds nothing. It is there because sqlc cannot read UTC_TIMESTAMP alone as a default.
 
 -- meta: one row.
 CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_meta` (
@@ -42,13 +44,13 @@ CREATE TABLE IF NOT EXISTS `Odd "x"`.`order` (
     content_type VARBINARY(255) NOT NULL DEFAULT 'application/json',
     -- A JSON object of strings, stored verbatim.
     headers      MEDIUMBLOB     NOT NULL DEFAULT ('{}'),
-    created_at   DATETIME(6)    NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    created_at   DATETIME(6)    NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     -- The optional revision of the entity that the key names.
     revision     BIGINT,
     -- How often an operator replayed the message.
     replay       INT            NOT NULL DEFAULT 0,
     -- When the message was inserted, surfaced or replayed.
-    ready_at     DATETIME(6)    NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    ready_at     DATETIME(6)    NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     payload      LONGBLOB,
     -- Stores messages in the order that relays read them.
     PRIMARY KEY (lane, seq),
@@ -77,7 +79,7 @@ CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_parked` (
     type         VARBINARY(255)  NOT NULL,
     content_type VARBINARY(255)  NOT NULL DEFAULT 'application/json',
     headers      MEDIUMBLOB      NOT NULL DEFAULT ('{}'),
-    created_at   DATETIME(6)     NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    created_at   DATETIME(6)     NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     revision     BIGINT,
     replay       INT             NOT NULL DEFAULT 0,
     state        VARBINARY(9)    NOT NULL DEFAULT 'scheduled',
@@ -90,7 +92,7 @@ CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_parked` (
     available_at DATETIME(6),
     -- The last error.
     reason       VARBINARY(2000),
-    parked_at    DATETIME(6)     NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    parked_at    DATETIME(6)     NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     payload      LONGBLOB,
     -- The id while the message is scheduled, for the unique key below.
     scheduled_id BINARY(16)      GENERATED ALWAYS AS (CASE WHEN state = 'scheduled' THEN id END) STORED,
@@ -118,7 +120,7 @@ CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_parked` (
 -- done: published, discarded and expired messages, kept for the retention period. An expired
 -- message has the outcome discarded. The purge removes the oldest first.
 CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_done` (
-    done_at      DATETIME(6)    NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    done_at      DATETIME(6)    NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     pos          BIGINT         NOT NULL AUTO_INCREMENT,
     lane         INT            NOT NULL,
     seq          BIGINT,
@@ -166,7 +168,7 @@ WHERE a.n * 32 + b.n < 11 AND NOT EXISTS (SELECT 1 FROM `Odd "x"`.`order_lane` A
 CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_inbox` (
     consumer    VARBINARY(512)  NOT NULL,
     message_id  VARBINARY(2048) NOT NULL,
-    recorded_at DATETIME(6)     NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    recorded_at DATETIME(6)     NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     PRIMARY KEY (consumer, message_id),
     -- For the purge.
     KEY `order_inbox_recorded_at` (recorded_at)
@@ -219,7 +221,7 @@ COMMIT;
 -- audit: each action has two rows with the same id, for its start and its result.
 CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_audit` (
     pos        BIGINT          NOT NULL AUTO_INCREMENT PRIMARY KEY,
-    written_at DATETIME(6)     NOT NULL DEFAULT (UTC_TIMESTAMP(6)),
+    written_at DATETIME(6)     NOT NULL DEFAULT (ADDTIME(UTC_TIMESTAMP(6), 0)),
     id         BINARY(16)      NOT NULL,
     -- 1 in the result row.
     ended      TINYINT         NOT NULL,
@@ -749,7 +751,7 @@ UPDATE `Odd "x"`.`order_lane` SET owner = SUBSTRING(owner, 2) WHERE lane = ?
 
 -- edit --
 -- By parked's primary key, under the lane row's lock.
-UPDATE `Odd "x"`.`order_parked` SET headers = ?, payload = ? WHERE pos = ?
+UPDATE `Odd "x"`.`order_parked` FORCE INDEX (PRIMARY) SET
 
 -- requeueWaiting --
 UPDATE JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS n
@@ -804,7 +806,7 @@ ORDER BY n.nth
 -- choosePurge --
 -- Locks the oldest done rows.
 SELECT TIMESTAMPDIFF(MICROSECOND, d.done_at, TIMESTAMP'2100-01-01 00:00:00'), d.pos FROM `Odd "x"`.`order_done` AS d FORCE INDEX (PRIMARY)
-WHERE d.done_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND
+WHERE d.done_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND AND d.attempts >= 0
 ORDER BY d.done_at, d.pos
 LIMIT ?
 FOR UPDATE SKIP LOCKED
@@ -818,7 +820,7 @@ STRAIGHT_JOIN `Odd "x"`.`order_done` AS d FORCE INDEX (PRIMARY) ON d.done_at = T
 -- Counts the oldest done rows, up to the limit.
 SELECT COUNT(*) FROM (
     SELECT 1 FROM `Odd "x"`.`order_done` AS d FORCE INDEX (PRIMARY)
-    WHERE d.done_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND
+    WHERE d.done_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND AND d.attempts >= 0
     LIMIT ?) AS c
 
 -- purgeDue --
@@ -879,8 +881,13 @@ ON DUPLICATE KEY UPDATE revision = revision
 -- givenRevision --
 UPDATE `Odd "x"`.`order_revision` SET revision = revision + ? WHERE key_hash = ? AND `key` = ? AND revision = ? - 1
 
--- giveBack --
-UPDATE `Odd "x"`.`order_revision` SET revision = revision - ? WHERE key_hash = ? AND `key` = ?
+-- raised --
+-- Reads rows that this transaction has locked. Without FOR UPDATE, it could start the transaction's snapshot.
+-- MySQL refuses to lock the list, and MariaDB does not know OF.
+SELECT k.`key`, k.revision
+FROM JSON_TABLE(?, '$[*]' COLUMNS (key_hash BIGINT PATH '$[0]', hex_key VARCHAR(1024) PATH '$[1]')) AS n
+STRAIGHT_JOIN `Odd "x"`.`order_revision` AS k FORCE INDEX (PRIMARY) ON k.key_hash = n.key_hash AND k.`key` = UNHEX(n.hex_key)
+FOR UPDATE /*!80000 OF k */
 
 -- lastRevision --
 -- FOR UPDATE reads the latest row instead of the snapshot.
@@ -910,7 +917,7 @@ INSERT INTO `Odd "x"`.`order_progress` (consumer, key_hash, `key`, revision) VAL
 ON DUPLICATE KEY UPDATE revision = VALUES(revision)
 
 -- writeAudit --
-INSERT INTO `Odd "x"`.`order_audit` (id, ended, who, action, selection, why, changed, failure) VALUES (?, ?, ?, ?, ?, ?, ?, ?)
+INSERT INTO `Odd "x"`.`order_audit` (id, ended, who, action, selection, why, changed, failure) VALUES
 
 -- audit --
 -- Lists actions, newest first, each with its result.
@@ -1260,7 +1267,7 @@ SELECT COALESCE(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.`key`, p.
     p.state, p.blocking, COALESCE(p.reason, ''),
     TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.available_at),
     TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', p.parked_at)
-FROM `Odd "x"`.`order_parked` AS p
+FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_id`)
 WHERE p.pos > ?
       AND p.id IN (x'00000000000000000000000000000000')
       AND p.lane = ?
@@ -1274,8 +1281,8 @@ LIMIT ?
 
 -- requeueLanes --
 -- Lists the lanes with rows to requeue. Locks nothing.
-SELECT l.lane FROM `Odd "x"`.`order_lane` AS l
-WHERE (SELECT 1 FROM `Odd "x"`.`order_parked` AS p WHERE p.lane = l.lane
+SELECT DISTINCT p.lane FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_id`)
+WHERE 1 = 1
       AND (p.state = 'dead' OR (p.state IN ('scheduled', 'retry') AND p.available_at > UTC_TIMESTAMP(6)))
       AND (p.seq IS NOT NULL OR p.state = 'scheduled' OR (
         SELECT 1 FROM `Odd "x"`.`order_parked` AS o FORCE INDEX (`order_parked_id`)
@@ -1286,21 +1293,21 @@ WHERE (SELECT 1 FROM `Odd "x"`.`order_parked` AS p WHERE p.lane = l.lane
       AND p.`key` = ?
       AND p.topic = ?
       AND p.type = ?
-      AND p.state IN (?) LIMIT 1) IS NOT NULL
-ORDER BY l.lane
+      AND p.state IN (?)
+ORDER BY p.lane
 
 -- discardLanes --
 -- Lists the lanes with rows to discard. Locks nothing.
-SELECT l.lane FROM `Odd "x"`.`order_lane` AS l
-WHERE (SELECT 1 FROM `Odd "x"`.`order_parked` AS p WHERE p.lane = l.lane
+SELECT DISTINCT p.lane FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_id`)
+WHERE 1 = 1
       AND p.id IN (x'00000000000000000000000000000000')
       AND p.lane = ?
       AND p.key_hash = ?
       AND p.`key` = ?
       AND p.topic = ?
       AND p.type = ?
-      AND p.state IN (?) LIMIT 1) IS NOT NULL
-ORDER BY l.lane
+      AND p.state IN (?)
+ORDER BY p.lane
 
 -- findReady --
 -- Uses the primary key, or the index on id. Locks nothing.
@@ -1319,7 +1326,7 @@ LIMIT ?
 -- chooseRequeue --
 -- Sorts by seq, so the limit cuts off only a key's newest rows.
 SELECT p.pos, p.id, p.seq IS NOT NULL, p.key_hash, p.state = 'dead'
-FROM `Odd "x"`.`order_parked` AS p
+FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_id`)
 WHERE p.lane = ?
       AND (p.state = 'dead' OR (p.state IN ('scheduled', 'retry') AND p.available_at > UTC_TIMESTAMP(6)))
       AND (p.seq IS NOT NULL OR p.state = 'scheduled' OR (
@@ -1338,7 +1345,7 @@ LIMIT ?
 -- chooseDiscard --
 -- Sorts like chooseRequeue.
 SELECT p.pos, p.id, p.seq IS NOT NULL, p.key_hash, p.state = 'dead'
-FROM `Odd "x"`.`order_parked` AS p
+FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_id`)
 WHERE p.lane = ?
       AND p.id IN (x'00000000000000000000000000000000')
       AND p.lane = ?
@@ -1356,7 +1363,7 @@ LIMIT ?
 SELECT TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', d.done_at), d.pos,
     (SELECT 1 FROM `Odd "x"`.`order` AS r FORCE INDEX (`order_id`) WHERE r.id = d.id LIMIT 1) IS NOT NULL
  OR (SELECT 1 FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_id`) WHERE p.id = d.id LIMIT 1) IS NOT NULL
-FROM `Odd "x"`.`order_done` AS d
+FROM `Odd "x"`.`order_done` AS d FORCE INDEX (`order_done_id`)
 WHERE d.done_at >= TIMESTAMP'1970-01-01 00:00:00' + INTERVAL ? MICROSECOND
   AND (d.done_at > TIMESTAMP'1970-01-01 00:00:00' + INTERVAL ? MICROSECOND OR d.pos > ?)
   AND d.done_at < TIMESTAMP'1970-01-01 00:00:00' + INTERVAL ? MICROSECOND

@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
 )
@@ -40,6 +41,13 @@ var engine = &storetest.Engine{
 func TestStore(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		storetest.Run(t, func(t *testing.T) *storetest.Fixture { return &unmigrated(t, server.DSN).Fixture })
+	})
+}
+
+func TestStoreUsersColumns(t *testing.T) {
+	level.Long(t, "repeats the store suite")
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		storetest.RunWithUsersColumns(t, func(t *testing.T) *storetest.Fixture { return &unmigrated(t, server.DSN).Fixture })
 	})
 }
 

@@ -671,7 +671,7 @@ SELECT l.lane FROM "Odd x"."ORDER_LANE" l WHERE l.lane = :1
 FOR UPDATE WAIT 10
 
 -- edit --
-UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PARKED" SET payload_empty = 0, headers = :1, payload = :2 WHERE pos = :3
+UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PARKED" SET payload_empty = :1, headers = :2, payload = :3 WHERE pos = :4
 
 -- requeueWaiting --
 UPDATE /*+ DISABLE_PARALLEL_DML INDEX(p (pos)) */ "Odd x"."ORDER_PARKED" p SET available_at = SYS_EXTRACT_UTC(SYSTIMESTAMP) WHERE pos = :1
@@ -768,6 +768,9 @@ SELECT 1 FROM DUAL WHERE (:1 = 0 OR EXISTS (SELECT 1 FROM "Odd x"."ORDER_LANE" l
 -- recordAfter --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_INBOX" (consumer, message_id) SELECT :1, :2 FROM DUAL WHERE (:3 = 0 OR EXISTS (SELECT 1 FROM "Odd x"."ORDER_LANE" l WHERE l.lane = :4 AND l.owner = :5 AND l.epoch = :6))
   AND :7 = (SELECT /*+ INDEX(i (consumer message_id)) */ COUNT(*) FROM "Odd x"."ORDER_INBOX" i WHERE i.consumer = :8 AND i.message_id IN (:9, :10, :11, :12, :13, :14, :15, :16, :17, :18))
+
+-- revisions --
+SELECT /*+ INDEX(k (key_hash key)) */ k.key, k.revision FROM "Odd x"."ORDER_REVISION" k WHERE k.key_hash IN (:1, :2, :3, :4, :5, :6, :7, :8, :9, :10)
 
 -- beginRevision --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_REVISION" (key_hash, key, revision)
@@ -1172,7 +1175,7 @@ SELECT NVL(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.key, p.key_has
     CASE WHEN p.payload_empty = 1 OR DBMS_LOB.GETLENGTH(p.payload) = 0 THEN 1 ELSE 0 END, p.payload
 FROM (
   SELECT c.pos FROM (
-    SELECT p.pos FROM "Odd x"."ORDER_PARKED" p
+    SELECT /*+ INDEX(p (id)) */ p.pos FROM "Odd x"."ORDER_PARKED" p
     WHERE p.pos > :1
     AND (p.id IN (:2))
     AND p.lane = :3
@@ -1190,9 +1193,8 @@ WHERE p.pos = n.pos
 ORDER BY p.pos
 
 -- requeueLanes --
-SELECT l.lane FROM "Odd x"."ORDER_LANE" l
-WHERE EXISTS (SELECT 1 FROM "Odd x"."ORDER_PARKED" p
-    WHERE p.lane = l.lane
+SELECT /*+ INDEX(p (id)) */ DISTINCT p.lane FROM "Odd x"."ORDER_PARKED" p
+WHERE 1 = 1
     AND (p.state = 4 OR (p.state IN (1, 2) AND p.available_at > SYS_EXTRACT_UTC(SYSTIMESTAMP)))
     AND (p.seq IS NOT NULL OR p.state = 1 OR NOT EXISTS (
       SELECT /*+ NO_UNNEST INDEX(o (id)) */ 1 FROM "Odd x"."ORDER_PARKED" o
@@ -1205,13 +1207,12 @@ WHERE EXISTS (SELECT 1 FROM "Odd x"."ORDER_PARKED" p
     AND p.type = :6
     AND p.state IN (:7)
     AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00')
-    AND (headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> HEXTORAW('657261736564')))
-ORDER BY l.lane
+    AND (headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> HEXTORAW('657261736564'))
+ORDER BY p.lane
 
 -- discardLanes --
-SELECT l.lane FROM "Odd x"."ORDER_LANE" l
-WHERE EXISTS (SELECT 1 FROM "Odd x"."ORDER_PARKED" p
-    WHERE p.lane = l.lane
+SELECT /*+ INDEX(p (id)) */ DISTINCT p.lane FROM "Odd x"."ORDER_PARKED" p
+WHERE 1 = 1
     AND (p.id IN (:1))
     AND p.lane = :2
     AND p.key_hash = :3
@@ -1219,8 +1220,8 @@ WHERE EXISTS (SELECT 1 FROM "Odd x"."ORDER_PARKED" p
     AND p.topic = :5
     AND p.type = :6
     AND p.state IN (:7)
-    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00'))
-ORDER BY l.lane
+    AND (p.state <> 2 OR p.available_at < TIMESTAMP '2110-01-01 00:00:00')
+ORDER BY p.lane
 
 -- findReady --
 SELECT c.seq, c.id FROM (
@@ -1238,7 +1239,7 @@ WHERE ROWNUM <= :9
 
 -- chooseRequeue --
 SELECT c.pos, c.id, c.key_hash, c.placed, c.dead FROM (
-  SELECT p.pos, p.id, p.key_hash, CASE WHEN p.seq IS NULL THEN 0 ELSE 1 END AS placed, CASE WHEN p.state = 4 THEN 1 ELSE 0 END AS dead
+  SELECT /*+ INDEX(p (id)) */ p.pos, p.id, p.key_hash, CASE WHEN p.seq IS NULL THEN 0 ELSE 1 END AS placed, CASE WHEN p.state = 4 THEN 1 ELSE 0 END AS dead
   FROM "Odd x"."ORDER_PARKED" p
   WHERE p.lane = :1
     AND (p.state = 4 OR (p.state IN (1, 2) AND p.available_at > SYS_EXTRACT_UTC(SYSTIMESTAMP)))
@@ -1260,7 +1261,7 @@ WHERE ROWNUM <= :9
 
 -- chooseDiscard --
 SELECT c.pos, c.id, c.key_hash, c.placed, c.dead FROM (
-  SELECT p.pos, p.id, p.key_hash, CASE WHEN p.seq IS NULL THEN 0 ELSE 1 END AS placed, CASE WHEN p.state = 4 THEN 1 ELSE 0 END AS dead
+  SELECT /*+ INDEX(p (id)) */ p.pos, p.id, p.key_hash, CASE WHEN p.seq IS NULL THEN 0 ELSE 1 END AS placed, CASE WHEN p.state = 4 THEN 1 ELSE 0 END AS dead
   FROM "Odd x"."ORDER_PARKED" p
   WHERE p.lane = :1
     AND (p.id IN (:2))
@@ -1277,7 +1278,7 @@ WHERE ROWNUM <= :9
 
 -- chooseReplay --
 SELECT c.settled, c.pos, c.taken FROM (
-  SELECT (EXTRACT(DAY FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)) AS settled, d.pos,
+  SELECT /*+ INDEX(d (id)) */ (EXTRACT(DAY FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (d.done_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)) AS settled, d.pos,
     CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(r (id)) */ 1 FROM "Odd x"."ORDER" r WHERE r.id = d.id)
       OR EXISTS (SELECT /*+ NO_UNNEST INDEX(p (id)) */ 1 FROM "Odd x"."ORDER_PARKED" p WHERE p.id = d.id) THEN 1 ELSE 0 END AS taken
   FROM "Odd x"."ORDER_DONE" d

@@ -19,7 +19,7 @@ func TestStore(t *testing.T) {
 func TestStoreOddNames(t *testing.T) {
 	level.Long(t, "repeats the store suite")
 	server := containers.Servers(t, "postgres")[0]
-	storetest.Run(t, func(t *testing.T) *storetest.Fixture { return unmigrated(t, server.DSN).WithOddNames() })
+	storetest.RunWithUsersColumns(t, func(t *testing.T) *storetest.Fixture { return unmigrated(t, server.DSN).WithOddNames() })
 }
 
 func TestMutants(t *testing.T) {

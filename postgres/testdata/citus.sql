@@ -51,7 +51,7 @@ RETURNING 1
 SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, nullif(replay, 0),
     (date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint, nullif(blocked, false)
 FROM (
-    SELECT *, sum(size) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) - size AS before
+    SELECT sized.*, sum(size) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) - size AS before
     FROM (
         SELECT seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, ready_at, blocked,
             CASE WHEN NOT blocked THEN payload END AS payload,
@@ -66,8 +66,8 @@ FROM (
         WHERE p.lane = m.lane AND p.key_hash = m.key_hash AND p.blocking
         ORDER BY p.seq LIMIT 1) IS NOT NULL
     END AS blocked
-            FROM (SELECT * FROM (
-        SELECT r.* FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
+            FROM (SELECT m.* FROM (
+        SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, ready_at FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
         WHERE r.lane = (SELECT $1::int)
           AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, 0) THEN $2::bigint ELSE 0 END)
         ORDER BY r.seq LIMIT 200000) AS m
@@ -97,7 +97,7 @@ FROM (
         ORDER BY p.seq LIMIT 1) IS NOT NULL
     END AS blocked
     FROM (
-        SELECT r.* FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
+        SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, ready_at FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
         WHERE r.lane = (SELECT $1::int)
           AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, 0) THEN $2::bigint ELSE 0 END)
         ORDER BY r.seq LIMIT 200000) AS m
@@ -131,7 +131,7 @@ WITH fence AS (
     WHERE lane = $1::int AND EXISTS (SELECT FROM fence)
       AND seq BETWEEN (SELECT $7::bigint) AND (SELECT $8::bigint)
       AND ((seq, id) IN (SELECT unnest($5::bigint[]), unnest($6::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 ), kept AS (
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
@@ -147,7 +147,8 @@ SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_typ
      WHERE p.lane = b.lane AND p.key_hash = b.key_hash AND p.blocking
      ORDER BY p.seq LIMIT 1)
 FROM (
-    SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, ready_at,
+        octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small
     FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
     WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, 0) THEN $2::bigint ELSE 0 END
       AND (m.id = ANY (($7::uuid[])[width_bucket(m.seq - 1, $6::bigint[]) + 1 : width_bucket(m.seq, $6::bigint[])])) IS NOT TRUE
@@ -165,8 +166,9 @@ SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_typ
     b.lane
 FROM (SELECT unnest(CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $1::int[] END) AS lane, $6::bigint AS most) AS l
 CROSS JOIN LATERAL (
-    SELECT * FROM (
-        SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
+    SELECT r.* FROM (
+        SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, ready_at,
+            octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
         FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
         WHERE m.lane = l.lane
           AND m.seq > CASE WHEN $3::bigint IN (0, (SELECT 0)) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
@@ -211,7 +213,7 @@ WITH fence AS (
     WHERE id = ANY ((SELECT $7::uuid[])::uuid[])
       AND (lane = ANY (ARRAY(SELECT lane FROM fence))) IS TRUE
       AND ((lane, seq, id) IN (SELECT unnest((SELECT $5::int[])), unnest((SELECT $6::bigint[])), unnest((SELECT $7::uuid[])))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 ), kept AS (
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
@@ -224,7 +226,7 @@ WITH gone AS (
     DELETE FROM "Odd ""x"""."order_parked"
     WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, pos, attempts, reason
 )
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
@@ -236,7 +238,7 @@ WITH gone AS (
     DELETE FROM "Odd ""x"""."order"
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 )
     INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
         attempts, reason, blocking, state, available_at)
@@ -268,7 +270,7 @@ WITH gone AS (
     DELETE FROM "Odd ""x"""."order"
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 )
     INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
@@ -308,9 +310,9 @@ SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint
 -- discardReady --
 WITH gone AS (
     DELETE FROM "Odd ""x"""."order"
-    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
+    WHERE id = ANY (ARRAY(SELECT unnest($3::text[]::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 )
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
@@ -342,7 +344,7 @@ WITH gone AS (
     DELETE FROM "Odd ""x"""."order_parked"
     WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, pos, attempts, reason
 )
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
@@ -374,15 +376,16 @@ SET state = CASE WHEN p.state <> 'dead' THEN p.state WHEN p.key_hash IS NULL THE
     blocking = p.blocking AND p.state <> 'dead',
     attempts = CASE WHEN p.state <> 'dead' THEN p.attempts ELSE 0 END
 WHERE p.pos = ANY (ARRAY(
-    SELECT p.pos FROM "Odd ""x"""."order_parked" AS p
-    WHERE p.lane = $1::int AND (p.state = 'dead' OR p.available_at > statement_timestamp())
+    SELECT p.pos FROM (SELECT pos, lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, blocking, attempts, reason, available_at, parked_at
+        FROM "Odd ""x"""."order_parked" AS p WHERE true
       AND p.id = ANY ($3::text[]::uuid[])
-      AND p.lane = $4::int
-      AND p.key_hash = $5::bigint
-      AND p.key = $6::text
-      AND p.topic = $7::text
-      AND p.type = $8::text
-      AND p.state = ANY ($9::text[])
+      AND (p.lane = $4::int) IS TRUE
+      AND (p.key_hash = $5::bigint) IS TRUE
+      AND (p.key = $6::text) IS TRUE
+      AND (p.topic = $7::text) IS TRUE
+      AND (p.type = $8::text) IS TRUE
+      AND (p.state = ANY ($9::text[])) IS TRUE OFFSET 0) AS p
+    WHERE p.lane = $1::int AND (p.state = 'dead' OR p.available_at > statement_timestamp())
     ORDER BY p.seq, p.pos
     LIMIT $2::bigint))
 RETURNING p.key_hash
@@ -391,18 +394,19 @@ RETURNING p.key_hash
 WITH gone AS (
     DELETE FROM "Odd ""x"""."order_parked"
     WHERE pos = ANY (ARRAY(
-        SELECT p.pos FROM "Odd ""x"""."order_parked" AS p
-        WHERE p.lane = $1::int
+        SELECT p.pos FROM (SELECT pos, lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, blocking, attempts, reason, available_at, parked_at
+        FROM "Odd ""x"""."order_parked" AS p WHERE true
       AND p.id = ANY ($3::text[]::uuid[])
-      AND p.lane = $4::int
-      AND p.key_hash = $5::bigint
-      AND p.key = $6::text
-      AND p.topic = $7::text
-      AND p.type = $8::text
-      AND p.state = ANY ($9::text[])
+      AND (p.lane = $4::int) IS TRUE
+      AND (p.key_hash = $5::bigint) IS TRUE
+      AND (p.key = $6::text) IS TRUE
+      AND (p.topic = $7::text) IS TRUE
+      AND (p.type = $8::text) IS TRUE
+      AND (p.state = ANY ($9::text[])) IS TRUE OFFSET 0) AS p
+        WHERE p.lane = $1::int
         ORDER BY p.pos
         LIMIT $2::bigint))
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, pos, state, available_at, attempts, reason
 )
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
@@ -415,7 +419,7 @@ WITH gone AS (
     DELETE FROM "Odd ""x"""."order"
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[])))
       AND ((lane, seq, id) IN (SELECT unnest($1::int[]), unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 )
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
@@ -440,7 +444,7 @@ RETURNING id
 
 -- citusDeleteDue --
 WITH due AS (
-    DELETE FROM "Odd ""x"""."order_parked" WHERE pos = ANY ($1::bigint[]) RETURNING *
+    DELETE FROM "Odd ""x"""."order_parked" WHERE pos = ANY ($1::bigint[]) RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, pos, available_at
 )
 INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, reason)
 SELECT lane, nextval(pg_get_serial_sequence($3::text, 'seq')::regclass),
@@ -453,7 +457,7 @@ WITH moved AS (
     WHERE seq <= $1::bigint AND ready_at > greatest(
         (SELECT max(ready_at) FROM "Odd ""x"""."order" WHERE seq > $1::bigint),
         (SELECT max(created_at) FROM "Odd ""x"""."order_parked" WHERE seq > $1::bigint))
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, ready_at
 )
 INSERT INTO "Odd ""x"""."order" (seq, ready_at, lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
 OVERRIDING SYSTEM VALUE
@@ -485,31 +489,32 @@ FROM (SELECT count(*) FROM "Odd ""x"""."order_lane") AS here
 -- citusReplay --
 WITH batch AS MATERIALIZED (
     SELECT d.done_at, d.pos, d.lane, d.id, d.topic, d.key, d.key_hash, d.type, d.content_type, d.payload, d.headers, d.created_at, d.revision
-    FROM "Odd ""x"""."order_done" AS d
+    FROM (SELECT pos, lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason, done_at
+        FROM "Odd ""x"""."order_done" AS d WHERE true
+      AND d.id = ANY ($7::text[]::uuid[])
+      AND (d.lane = $8::int) IS TRUE
+      AND (d.key_hash = $9::bigint) IS TRUE
+      AND (d.key = $10::text) IS TRUE
+      AND (d.topic = $11::text) IS TRUE
+      AND (d.type = $12::text) IS TRUE
+      AND (d.outcome = $13::text) IS TRUE
+      AND (headers <> $14::text) IS TRUE OFFSET 0) AS d
     WHERE (d.done_at, d.pos) > (timestamptz 'epoch' + $1::bigint * interval '1 microsecond', $2::bigint)
       AND d.done_at < timestamptz 'epoch' + $6::bigint * interval '1 microsecond'
-      AND d.id = ANY ($7::text[]::uuid[])
-      AND d.lane = $8::int
-      AND d.key_hash = $9::bigint
-      AND d.key = $10::text
-      AND d.topic = $11::text
-      AND d.type = $12::text
-      AND d.outcome = $13::text
-      AND headers <> $14::text
-      AND NOT EXISTS (
-        SELECT FROM "Odd ""x"""."order_done" AS n
+      AND (SELECT true FROM "Odd ""x"""."order_done" AS n
         WHERE n.id = d.id AND ((n.done_at, n.pos) > (d.done_at, d.pos)
           AND (n.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'
-            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond')) IS TRUE)
+            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond')) IS TRUE
+        LIMIT 1) IS NULL
     ORDER BY d.done_at, d.pos
     LIMIT $4::bigint
 )
     INSERT INTO "Odd ""x"""."order" (lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
-    SELECT b.lane, b.id, b.topic, b.key, b.key_hash, b.type, b.content_type, b.payload, b.headers, b.created_at, b.revision,
-        1 + (SELECT max(o.replay) FROM "Odd ""x"""."order_done" AS o WHERE o.id = b.id)
-    FROM batch AS b
-    WHERE NOT EXISTS (SELECT FROM "Odd ""x"""."order_parked" AS p WHERE p.id = b.id)
-      AND NOT EXISTS (SELECT FROM "Odd ""x"""."order" AS r WHERE r.id = b.id)
-    ORDER BY b.done_at, b.pos
+    SELECT d.lane, d.id, d.topic, d.key, d.key_hash, d.type, d.content_type, d.payload, d.headers, d.created_at, d.revision,
+        1 + (SELECT max(o.replay) FROM "Odd ""x"""."order_done" AS o WHERE o.id = d.id)
+    FROM batch AS d
+    WHERE (SELECT true FROM "Odd ""x"""."order" AS r WHERE r.id = d.id LIMIT 1) IS NULL
+        AND (SELECT true FROM "Odd ""x"""."order_parked" AS p WHERE p.id = d.id LIMIT 1) IS NULL
+    ORDER BY d.done_at, d.pos
     ON CONFLICT (id) DO NOTHING
 

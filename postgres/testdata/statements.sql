@@ -521,7 +521,7 @@ WITH fence AS MATERIALIZED (
         ORDER BY p.available_at, p.pos LIMIT $4::bigint
         FOR UPDATE SKIP LOCKED))
       AND EXISTS (SELECT FROM fence)
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, pos, available_at
 ), moved AS (
     INSERT INTO "Odd ""x"""."order" (lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
     SELECT lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
@@ -532,7 +532,7 @@ WITH fence AS MATERIALIZED (
     INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, reason)
     SELECT lane, nextval(pg_get_serial_sequence($5::text, 'seq')::regclass),
         id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'dead', $6::text
-    FROM (SELECT * FROM due WHERE id NOT IN (SELECT id FROM moved) ORDER BY available_at, pos) AS twice
+    FROM (SELECT due.* FROM due WHERE id NOT IN (SELECT id FROM moved) ORDER BY available_at, pos) AS twice
 )
 SELECT (SELECT count(*) FROM moved), EXISTS (SELECT FROM fence)
 
@@ -540,7 +540,7 @@ SELECT (SELECT count(*) FROM moved), EXISTS (SELECT FROM fence)
 SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, nullif(replay, 0),
     (date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint, nullif(blocked, false)
 FROM (
-    SELECT *, sum(size) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) - size AS before
+    SELECT sized.*, sum(size) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) - size AS before
     FROM (
         SELECT seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, ready_at, blocked,
             CASE WHEN NOT blocked THEN payload END AS payload,
@@ -555,8 +555,8 @@ FROM (
         WHERE p.lane = m.lane AND p.key_hash = m.key_hash AND p.blocking
         ORDER BY p.seq LIMIT 1) IS NOT NULL
     END AS blocked
-            FROM (SELECT * FROM (
-        SELECT r.* FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
+            FROM (SELECT m.* FROM (
+        SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, ready_at FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
         WHERE r.lane = (SELECT $1::int)
           AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, ((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
     + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
@@ -588,7 +588,7 @@ FROM (
         ORDER BY p.seq LIMIT 1) IS NOT NULL
     END AS blocked
     FROM (
-        SELECT r.* FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
+        SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, ready_at FROM "Odd ""x"""."order" AS r, generate_subscripts('{1}'::int[], 1)
         WHERE r.lane = (SELECT $1::int)
           AND r.seq > (SELECT CASE WHEN $5::bigint IN (0, ((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
     + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
@@ -674,7 +674,7 @@ WITH fence AS (
     WHERE lane = $1::int AND EXISTS (SELECT FROM fence)
       AND seq BETWEEN (SELECT $7::bigint) AND (SELECT $8::bigint)
       AND ((seq, id) IN (SELECT unnest($5::bigint[]), unnest($6::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 ), kept AS (
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
@@ -690,7 +690,8 @@ SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_typ
      WHERE p.lane = b.lane AND p.key_hash = b.key_hash AND p.blocking
      ORDER BY p.seq LIMIT 1)
 FROM (
-    SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, ready_at,
+        octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small
     FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
     WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, ((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
     + hashtext(pg_relation_filepath(E'"Odd ""x"""."order_lane"'::regclass))
@@ -710,8 +711,9 @@ SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_typ
     b.lane
 FROM (SELECT unnest(CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $1::int[] END) AS lane, $6::bigint AS most) AS l
 CROSS JOIN LATERAL (
-    SELECT * FROM (
-        SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
+    SELECT r.* FROM (
+        SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, ready_at,
+            octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
         FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
         WHERE m.lane = l.lane
           AND m.seq > CASE WHEN $3::bigint IN (0, (SELECT ((date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
@@ -758,7 +760,7 @@ WITH fence AS (
     WHERE id = ANY ((SELECT $7::uuid[])::uuid[])
       AND (lane = ANY (ARRAY(SELECT lane FROM fence))) IS TRUE
       AND ((lane, seq, id) IN (SELECT unnest((SELECT $5::int[])), unnest((SELECT $6::bigint[])), unnest((SELECT $7::uuid[])))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 ), kept AS (
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
@@ -777,7 +779,7 @@ WITH gone AS (
     DELETE FROM "Odd ""x"""."order_parked"
     WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, pos, attempts, reason
 ), copied AS (
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts + 1, 'published', reason
@@ -790,7 +792,7 @@ WITH gone AS (
     DELETE FROM "Odd ""x"""."order"
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 ), copied AS (
     INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay,
         attempts, reason, blocking, state, available_at)
@@ -823,7 +825,7 @@ WITH gone AS (
     DELETE FROM "Odd ""x"""."order"
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 ), copied AS (
     INSERT INTO "Odd ""x"""."order_parked" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 'held'
@@ -877,7 +879,7 @@ SELECT counts.* FROM (SELECT
     (SELECT count(*) FROM (SELECT FROM "Odd ""x"""."order_lane" AS l CROSS JOIN LATERAL (
         SELECT p.key_hash, lag(p.key_hash) OVER (ORDER BY p.key_hash, p.seq ROWS CURRENT ROW) AS previous
         FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1) WHERE p.lane = l.lane AND p.blocking) AS b
-        WHERE key_hash IS DISTINCT FROM previous LIMIT n.most) AS c),
+        WHERE b.key_hash IS DISTINCT FROM b.previous LIMIT n.most) AS c),
     (SELECT coalesce((extract(epoch FROM statement_timestamp() - min(o.since)) * 1000000)::bigint, 0)
      FROM "Odd ""x"""."order_lane" AS l
      CROSS JOIN LATERAL (
@@ -906,9 +908,9 @@ SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint
 -- discardReady --
 WITH gone AS (
     DELETE FROM "Odd ""x"""."order"
-    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
+    WHERE id = ANY (ARRAY(SELECT unnest($3::text[]::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 ), copied AS (
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
@@ -917,7 +919,9 @@ WITH gone AS (
 SELECT key_hash FROM gone
 
 -- edit --
-UPDATE "Odd ""x"""."order_parked" SET headers = $1::text, payload = $2::bytea WHERE pos = $3::bigint
+UPDATE "Odd ""x"""."order_parked" AS p
+SET headers = ($2::text[])[array_position($1::bigint[], p.pos)], payload = ($3::bytea[])[array_position($1::bigint[], p.pos)]
+WHERE p.pos = ANY (ARRAY(SELECT unnest($1::bigint[])))
 
 -- purge --
 WITH old AS MATERIALIZED (
@@ -1127,7 +1131,8 @@ WHERE (SELECT count(set_config(s.name, $6::text, true)) FROM unnest($5::text::te
 
 -- writeAudit --
 INSERT INTO "Odd ""x"""."order_audit" (id, ended, who, action, selection, why, changed, failure)
-SELECT $1::uuid, $2::boolean, $3::text, $4::text, $5::text, $6::text, $7::bigint, $8::text
+SELECT unnest($1::text[]::uuid[]), unnest($2::boolean[]), unnest($3::text[]), unnest($4::text[]), unnest($5::text[]), unnest($6::text[]),
+    unnest($7::bigint[]), unnest($8::text[])
 RETURNING 1
 
 -- audit --
@@ -1213,7 +1218,7 @@ GROUP BY w.topic, w.state
 CREATE SCHEMA "Odd ""x"""
 
 -- meta --
-SELECT greatest(m.version, (to_jsonb(m) ->> 'step')::int), m.version, m.lanes, coalesce(to_jsonb(m) ->> 'outbox_id', '')
+SELECT greatest(m.version, (to_jsonb(m.*) ->> 'step')::int), m.version, m.lanes, coalesce(to_jsonb(m.*) ->> 'outbox_id', '')
 FROM "Odd ""x"""."order_meta" AS m
 
 -- missingLanes --
@@ -1255,7 +1260,7 @@ WHERE NOT EXISTS (SELECT FROM (
     JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
     CROSS JOIN LATERAL (SELECT pg_get_expr(c.relpartbound, c.oid) AS text) AS b
     WHERE i.inhparent = to_regclass($1::text)) AS p WHERE p.lower < d + interval '1 day' AND p.upper > d)
-  AND NOT EXISTS (SELECT FROM "Odd ""x"""."order_done" AS r WHERE r.done_at >= d AND r.done_at < d + interval '1 day')
+  AND NOT EXISTS (SELECT FROM "Odd ""x"""."order_done" AS r WHERE r.done_at >= d.d AND r.done_at < d.d + interval '1 day')
 ORDER BY d
 
 -- done --
@@ -1345,7 +1350,7 @@ WITH gone AS (
     DELETE FROM "Odd ""x"""."order"
     WHERE id = ANY (ARRAY(SELECT unnest($3::uuid[]))) AND (lane = $1::int) IS TRUE
       AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay
 )
 INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
 SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded', 'its deadline passed'
@@ -1357,7 +1362,7 @@ WITH gone AS (
     DELETE FROM "Odd ""x"""."order_parked"
     WHERE pos = ANY (ARRAY(SELECT unnest($2::bigint[]))) AND (lane = $1::int) IS TRUE
       AND ((pos, id) IN (SELECT unnest($2::bigint[]), unnest($3::uuid[]))) IS TRUE
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, pos, attempts, reason
 ), copied AS (
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
@@ -1625,32 +1630,31 @@ SELECT p.seq, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.payloa
     p.pos, p.attempts, p.lane, p.state, p.blocking, coalesce(p.reason, ''),
     (extract(epoch FROM p.available_at - statement_timestamp()) * 1000000)::bigint,
     p.parked_at
-FROM "Odd ""x"""."order_parked" AS p
-WHERE p.pos > $1::bigint
+FROM (SELECT pos, lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, blocking, attempts, reason, available_at, parked_at
+        FROM "Odd ""x"""."order_parked" AS p WHERE true
       AND p.id = ANY ($3::text[]::uuid[])
-      AND p.lane = $4::int
-      AND p.key_hash = $5::bigint
-      AND p.key = $6::text
-      AND p.topic = $7::text
-      AND p.type = $8::text
-      AND p.state = ANY ($9::text[])
+      AND (p.lane = $4::int) IS TRUE
+      AND (p.key_hash = $5::bigint) IS TRUE
+      AND (p.key = $6::text) IS TRUE
+      AND (p.topic = $7::text) IS TRUE
+      AND (p.type = $8::text) IS TRUE
+      AND (p.state = ANY ($9::text[])) IS TRUE OFFSET 0) AS p
+WHERE p.pos > $1::bigint
 ORDER BY p.pos
 LIMIT $2::bigint
 
 -- requeueLanes --
-SELECT l.lane
-FROM "Odd ""x"""."order_lane" AS l
-WHERE EXISTS (
-    SELECT FROM "Odd ""x"""."order_parked" AS p
-    WHERE p.lane = l.lane AND (p.state = 'dead' OR p.available_at > statement_timestamp())
+SELECT DISTINCT p.lane FROM (SELECT pos, lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, blocking, attempts, reason, available_at, parked_at
+        FROM "Odd ""x"""."order_parked" AS p WHERE true
       AND p.id = ANY ($1::text[]::uuid[])
-      AND p.lane = $2::int
-      AND p.key_hash = $3::bigint
-      AND p.key = $4::text
-      AND p.topic = $5::text
-      AND p.type = $6::text
-      AND p.state = ANY ($7::text[]))
-ORDER BY l.lane
+      AND (p.lane = $2::int) IS TRUE
+      AND (p.key_hash = $3::bigint) IS TRUE
+      AND (p.key = $4::text) IS TRUE
+      AND (p.topic = $5::text) IS TRUE
+      AND (p.type = $6::text) IS TRUE
+      AND (p.state = ANY ($7::text[])) IS TRUE OFFSET 0) AS p
+WHERE p.state = 'dead' OR p.available_at > statement_timestamp()
+ORDER BY p.lane
 
 -- requeue --
 UPDATE "Odd ""x"""."order_parked" AS p
@@ -1659,48 +1663,49 @@ SET state = CASE WHEN p.state <> 'dead' THEN p.state WHEN p.key_hash IS NULL THE
     blocking = p.blocking AND p.state <> 'dead',
     attempts = CASE WHEN p.state <> 'dead' THEN p.attempts ELSE 0 END
 WHERE p.pos = ANY (ARRAY(
-    SELECT p.pos FROM "Odd ""x"""."order_parked" AS p
-    WHERE p.lane = $1::int AND (p.state = 'dead' OR p.available_at > statement_timestamp())
+    SELECT p.pos FROM (SELECT pos, lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, blocking, attempts, reason, available_at, parked_at
+        FROM "Odd ""x"""."order_parked" AS p WHERE true
       AND p.id = ANY ($3::text[]::uuid[])
-      AND p.lane = $4::int
-      AND p.key_hash = $5::bigint
-      AND p.key = $6::text
-      AND p.topic = $7::text
-      AND p.type = $8::text
-      AND p.state = ANY ($9::text[])
+      AND (p.lane = $4::int) IS TRUE
+      AND (p.key_hash = $5::bigint) IS TRUE
+      AND (p.key = $6::text) IS TRUE
+      AND (p.topic = $7::text) IS TRUE
+      AND (p.type = $8::text) IS TRUE
+      AND (p.state = ANY ($9::text[])) IS TRUE OFFSET 0) AS p
+    WHERE p.lane = $1::int AND (p.state = 'dead' OR p.available_at > statement_timestamp())
     ORDER BY p.seq, p.pos
     LIMIT $2::bigint))
 RETURNING p.key_hash
 
 -- discardLanes --
-SELECT l.lane
-FROM "Odd ""x"""."order_lane" AS l
-WHERE EXISTS (SELECT FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane
+SELECT DISTINCT p.lane FROM (SELECT pos, lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, blocking, attempts, reason, available_at, parked_at
+        FROM "Odd ""x"""."order_parked" AS p WHERE true
       AND p.id = ANY ($1::text[]::uuid[])
-      AND p.lane = $2::int
-      AND p.key_hash = $3::bigint
-      AND p.key = $4::text
-      AND p.topic = $5::text
-      AND p.type = $6::text
-      AND p.state = ANY ($7::text[]))
-ORDER BY l.lane
+      AND (p.lane = $2::int) IS TRUE
+      AND (p.key_hash = $3::bigint) IS TRUE
+      AND (p.key = $4::text) IS TRUE
+      AND (p.topic = $5::text) IS TRUE
+      AND (p.type = $6::text) IS TRUE
+      AND (p.state = ANY ($7::text[])) IS TRUE OFFSET 0) AS p
+ORDER BY p.lane
 
 -- discard --
 WITH gone AS (
     DELETE FROM "Odd ""x"""."order_parked"
     WHERE pos = ANY (ARRAY(
-        SELECT p.pos FROM "Odd ""x"""."order_parked" AS p
-        WHERE p.lane = $1::int
+        SELECT p.pos FROM (SELECT pos, lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, state, blocking, attempts, reason, available_at, parked_at
+        FROM "Odd ""x"""."order_parked" AS p WHERE true
       AND p.id = ANY ($3::text[]::uuid[])
-      AND p.lane = $4::int
-      AND p.key_hash = $5::bigint
-      AND p.key = $6::text
-      AND p.topic = $7::text
-      AND p.type = $8::text
-      AND p.state = ANY ($9::text[])
+      AND (p.lane = $4::int) IS TRUE
+      AND (p.key_hash = $5::bigint) IS TRUE
+      AND (p.key = $6::text) IS TRUE
+      AND (p.topic = $7::text) IS TRUE
+      AND (p.type = $8::text) IS TRUE
+      AND (p.state = ANY ($9::text[])) IS TRUE OFFSET 0) AS p
+        WHERE p.lane = $1::int
         ORDER BY p.pos
         LIMIT $2::bigint))
-    RETURNING *
+    RETURNING lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, pos, state, available_at, attempts, reason
 ), copied AS (
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
     SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
@@ -1713,44 +1718,45 @@ SELECT key_hash FROM gone
 SELECT r.seq, r.id FROM "Odd ""x"""."order" AS r
 WHERE r.lane = $1::int AND r.seq > $2::bigint
       AND p.id = ANY ($4::text[]::uuid[])
-      AND p.lane = $5::int
-      AND p.key_hash = $6::bigint
-      AND p.key = $7::text
-      AND p.topic = $8::text
-      AND p.type = $9::text
-      AND p.state = ANY ($10::text[])
+      AND (p.lane = $5::int) IS TRUE
+      AND (p.key_hash = $6::bigint) IS TRUE
+      AND (p.key = $7::text) IS TRUE
+      AND (p.topic = $8::text) IS TRUE
+      AND (p.type = $9::text) IS TRUE
+      AND (p.state = ANY ($10::text[])) IS TRUE OFFSET 0
 ORDER BY r.lane, r.seq
 LIMIT (SELECT $3::bigint)
 
 -- replay --
 WITH batch AS MATERIALIZED (
     SELECT d.done_at, d.pos, d.lane, d.id, d.topic, d.key, d.key_hash, d.type, d.content_type, d.payload, d.headers, d.created_at, d.revision
-    FROM "Odd ""x"""."order_done" AS d
+    FROM (SELECT pos, lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason, done_at
+        FROM "Odd ""x"""."order_done" AS d WHERE true
+      AND d.id = ANY ($7::text[]::uuid[])
+      AND (d.lane = $8::int) IS TRUE
+      AND (d.key_hash = $9::bigint) IS TRUE
+      AND (d.key = $10::text) IS TRUE
+      AND (d.topic = $11::text) IS TRUE
+      AND (d.type = $12::text) IS TRUE
+      AND (d.outcome = $13::text) IS TRUE
+      AND (headers <> $14::text) IS TRUE OFFSET 0) AS d
     WHERE (d.done_at, d.pos) > (timestamptz 'epoch' + $1::bigint * interval '1 microsecond', $2::bigint)
       AND d.done_at < timestamptz 'epoch' + $6::bigint * interval '1 microsecond'
-      AND d.id = ANY ($7::text[]::uuid[])
-      AND d.lane = $8::int
-      AND d.key_hash = $9::bigint
-      AND d.key = $10::text
-      AND d.topic = $11::text
-      AND d.type = $12::text
-      AND d.outcome = $13::text
-      AND headers <> $14::text
-      AND NOT EXISTS (
-        SELECT FROM "Odd ""x"""."order_done" AS n
+      AND (SELECT true FROM "Odd ""x"""."order_done" AS n
         WHERE n.id = d.id AND ((n.done_at, n.pos) > (d.done_at, d.pos)
           AND (n.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'
-            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond')) IS TRUE)
+            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond')) IS TRUE
+        LIMIT 1) IS NULL
     ORDER BY d.done_at, d.pos
     LIMIT $4::bigint
 ), replayed AS (
     INSERT INTO "Odd ""x"""."order" (lane, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay)
-    SELECT b.lane, b.id, b.topic, b.key, b.key_hash, b.type, b.content_type, b.payload, b.headers, b.created_at, b.revision,
-        1 + (SELECT max(o.replay) FROM "Odd ""x"""."order_done" AS o WHERE o.id = b.id)
-    FROM batch AS b
-    WHERE NOT EXISTS (SELECT FROM "Odd ""x"""."order_parked" AS p WHERE p.id = b.id)
-      AND NOT EXISTS (SELECT FROM "Odd ""x"""."order" AS r WHERE r.id = b.id)
-    ORDER BY b.done_at, b.pos
+    SELECT d.lane, d.id, d.topic, d.key, d.key_hash, d.type, d.content_type, d.payload, d.headers, d.created_at, d.revision,
+        1 + (SELECT max(o.replay) FROM "Odd ""x"""."order_done" AS o WHERE o.id = d.id)
+    FROM batch AS d
+    WHERE (SELECT true FROM "Odd ""x"""."order" AS r WHERE r.id = d.id LIMIT 1) IS NULL
+        AND (SELECT true FROM "Odd ""x"""."order_parked" AS p WHERE p.id = d.id LIMIT 1) IS NULL
+    ORDER BY d.done_at, d.pos
     ON CONFLICT (id) DO NOTHING
     RETURNING id
 ), last AS (
@@ -1763,24 +1769,25 @@ SELECT (SELECT count(*) FROM replayed), (SELECT count(*) FROM batch),
 -- replayable --
 WITH batch AS MATERIALIZED (
     SELECT d.done_at, d.pos,
-        NOT EXISTS (SELECT FROM "Odd ""x"""."order" AS r WHERE r.id = d.id)
-        AND NOT EXISTS (SELECT FROM "Odd ""x"""."order_parked" AS p WHERE p.id = d.id) AS free
-    FROM "Odd ""x"""."order_done" AS d
+        (SELECT true FROM "Odd ""x"""."order" AS r WHERE r.id = d.id LIMIT 1) IS NULL
+        AND (SELECT true FROM "Odd ""x"""."order_parked" AS p WHERE p.id = d.id LIMIT 1) IS NULL AS free
+    FROM (SELECT pos, lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason, done_at
+        FROM "Odd ""x"""."order_done" AS d WHERE true
+      AND d.id = ANY ($7::text[]::uuid[])
+      AND (d.lane = $8::int) IS TRUE
+      AND (d.key_hash = $9::bigint) IS TRUE
+      AND (d.key = $10::text) IS TRUE
+      AND (d.topic = $11::text) IS TRUE
+      AND (d.type = $12::text) IS TRUE
+      AND (d.outcome = $13::text) IS TRUE
+      AND (headers <> $14::text) IS TRUE OFFSET 0) AS d
     WHERE (d.done_at, d.pos) > (timestamptz 'epoch' + $1::bigint * interval '1 microsecond', $2::bigint)
       AND d.done_at < timestamptz 'epoch' + $6::bigint * interval '1 microsecond'
-      AND d.id = ANY ($7::text[]::uuid[])
-      AND d.lane = $8::int
-      AND d.key_hash = $9::bigint
-      AND d.key = $10::text
-      AND d.topic = $11::text
-      AND d.type = $12::text
-      AND d.outcome = $13::text
-      AND headers <> $14::text
-      AND NOT EXISTS (
-        SELECT FROM "Odd ""x"""."order_done" AS n
+      AND (SELECT true FROM "Odd ""x"""."order_done" AS n
         WHERE n.id = d.id AND ((n.done_at, n.pos) > (d.done_at, d.pos)
           AND (n.done_at < timestamptz 'epoch' + $3::bigint * interval '1 microsecond'
-            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond')) IS TRUE)
+            OR n.done_at >= timestamptz 'epoch' + $5::bigint * interval '1 microsecond')) IS TRUE
+        LIMIT 1) IS NULL
     ORDER BY d.done_at, d.pos
     LIMIT $4::bigint
 ), last AS (

@@ -751,14 +751,18 @@ ORDER BY seq;
 SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000);
 
 -- selectDoneOfIDs
-SELECT done_at, pos, EXISTS (SELECT 1 FROM "order ""x""" AS r WHERE r.id = d.id) OR EXISTS (SELECT 1 FROM "order ""x""_parked" AS p WHERE p.id = d.id) FROM "order ""x""_done" AS d
+SELECT done_at, pos, EXISTS (SELECT 1 FROM "order ""x""" AS r INDEXED BY "order ""x""_ready_id" WHERE r.id = d.id)
+  OR EXISTS (SELECT 1 FROM "order ""x""_parked" AS p INDEXED BY "order ""x""_parked_id" WHERE p.id = d.id) FROM "order ""x""_done" AS d INDEXED BY "order ""x""_done_id"
 WHERE (+done_at, +pos) > (?1, ?2) AND +done_at < ?5 AND NOT EXISTS (
-  SELECT 1 FROM "order ""x""_done" AS n WHERE n.id = d.id AND (+n.done_at, +n.pos) > (d.done_at, d.pos) AND (+n.done_at < ?3 OR +n.done_at >= ?4));
+  SELECT 1 FROM "order ""x""_done" AS n INDEXED BY "order ""x""_done_id"
+  WHERE n.id = d.id AND (+n.done_at, +n.pos) > (d.done_at, d.pos) AND (+n.done_at < ?3 OR +n.done_at >= ?4));
 
 -- selectDone
-SELECT done_at, pos, EXISTS (SELECT 1 FROM "order ""x""" AS r WHERE r.id = d.id) OR EXISTS (SELECT 1 FROM "order ""x""_parked" AS p WHERE p.id = d.id) FROM "order ""x""_done" AS d
+SELECT done_at, pos, EXISTS (SELECT 1 FROM "order ""x""" AS r INDEXED BY "order ""x""_ready_id" WHERE r.id = d.id)
+  OR EXISTS (SELECT 1 FROM "order ""x""_parked" AS p INDEXED BY "order ""x""_parked_id" WHERE p.id = d.id) FROM "order ""x""_done" AS d INDEXED BY "order ""x""_done_at"
 WHERE (done_at, pos) > (?1, ?2) AND done_at < ?5 AND NOT EXISTS (
-  SELECT 1 FROM "order ""x""_done" AS n WHERE n.id = d.id AND (+n.done_at, +n.pos) > (d.done_at, d.pos) AND (+n.done_at < ?3 OR +n.done_at >= ?4));
+  SELECT 1 FROM "order ""x""_done" AS n INDEXED BY "order ""x""_done_id"
+  WHERE n.id = d.id AND (+n.done_at, +n.pos) > (d.done_at, d.pos) AND (+n.done_at < ?3 OR +n.done_at >= ?4));
 
 -- replay
 INSERT INTO "order ""x""" (lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload)
@@ -808,12 +812,12 @@ DELETE FROM "order ""x""_inbox" WHERE (consumer, message_id) IN (
 
 -- verify
 SELECT (?3 = 0 OR EXISTS (SELECT 1 FROM "order ""x""_lane" WHERE lane = ?1 AND owner = ?2 AND epoch = ?3))
-  AND ?6 = (SELECT count(*) FROM json_each(?5) CROSS JOIN "order ""x""_inbox" WHERE consumer = ?4 AND message_id = value);
+  AND ?6 = (SELECT count(*) FROM json_each(?5) CROSS JOIN "order ""x""_inbox" AS i WHERE i.consumer = ?4 AND i.message_id = json_each.value);
 
 -- recordAfter
 INSERT OR IGNORE INTO "order ""x""_inbox" (consumer, message_id) VALUES (?4, (
-  SELECT ?6 FROM "order ""x""_lane" CROSS JOIN "order ""x""_inbox"
-  WHERE lane = ?1 AND owner = ?2 AND epoch = ?3 AND consumer = ?4 AND message_id = ?5));
+  SELECT ?6 FROM "order ""x""_lane" AS l CROSS JOIN "order ""x""_inbox" AS i
+  WHERE l.lane = ?1 AND l.owner = ?2 AND l.epoch = ?3 AND i.consumer = ?4 AND i.message_id = ?5));
 
 -- recordedAll
 SELECT message_id FROM "order ""x""_inbox" WHERE consumer = ?1 AND message_id IN (SELECT value FROM json_each(?2));
@@ -823,10 +827,15 @@ DELETE FROM "order ""x""_inbox" WHERE consumer = ?1 AND message_id IN (SELECT va
 
 -- take
 INSERT INTO "order ""x""_revision" (key_hash, key, revision)
-SELECT ?1, ?2, ?3
-WHERE ?4 IN (0, 1) OR EXISTS (SELECT 1 FROM "order ""x""_revision" WHERE key_hash = ?1 AND key = ?2)
-ON CONFLICT (key_hash, key) DO UPDATE SET revision = revision + excluded.revision
-WHERE ?4 IN (0, revision + 1);
+WITH k (key_hash, key, messages, given) AS (VALUES;
+
+-- takeEnd
+)
+SELECT k.key_hash, k.key, k.messages FROM k
+WHERE NOT EXISTS (
+  SELECT 1 FROM k WHERE k.given <> 0
+  AND k.given <> 1 + ifnull((SELECT r.revision FROM "order ""x""_revision" AS r WHERE r.key_hash = k.key_hash AND r.key = k.key), 0))
+ON CONFLICT (key_hash, key) DO UPDATE SET revision = revision + excluded.revision;
 
 -- giveBack
 UPDATE "order ""x""_revision" SET revision = revision - ?3 WHERE key_hash = ?1 AND key = ?2;
@@ -834,8 +843,11 @@ UPDATE "order ""x""_revision" SET revision = revision - ?3 WHERE key_hash = ?1 A
 -- lastRevision
 SELECT revision FROM "order ""x""_revision" WHERE key_hash = ?1 AND key = ?2;
 
--- revisedValues
-(?, ?, ?, ?, ?, ?, ?, ?, (SELECT revision FROM "order ""x""_revision" WHERE key_hash = ? AND key = ?) - ?, ?, ?);
+-- insertRevised
+INSERT INTO "order ""x""" (lane, id, topic, key, key_hash, type, content_type, headers, revision, replay, payload)
+SELECT m.column1, m.column2, m.column3, m.column4, m.column5, m.column6, m.column7, m.column8,
+  (SELECT r.revision FROM "order ""x""_revision" AS r WHERE r.key_hash = m.column5 AND r.key = m.column4) - m.column9, m.column10, m.column11
+FROM (VALUES;
 
 -- advance
 INSERT INTO "order ""x""_progress" (consumer, key_hash, key, revision)

@@ -45,7 +45,7 @@ func TestStore(t *testing.T) {
 func TestStoreNewDatabase(t *testing.T) {
 	level.Long(t, "repeats the store suite")
 	d := standInWith(t, "OFF")
-	storetest.Run(t, func(t *testing.T) *storetest.Fixture { return &unmigrated(t, d).Fixture })
+	storetest.RunWithUsersColumns(t, func(t *testing.T) *storetest.Fixture { return &unmigrated(t, d).Fixture })
 }
 
 func TestMutants(t *testing.T) {

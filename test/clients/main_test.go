@@ -1,10 +1,10 @@
 //go:build unix
 
 // Package clients tests against other people's libraries and tools: Kafka's Java client, the CloudEvents SDKs,
-// Standard Webhooks, Alembic, Flyway and Liquibase.
+// Standard Webhooks, Alembic, Flyway, Liquibase and sqlc.
 //
 // The tests need OUTBOX_LONG=1, a JDK with Maven, and Python 3.11 with pip. They download the versions
-// that testdata pins into the user's cache.
+// that they pin into the user's cache.
 package clients
 
 import (

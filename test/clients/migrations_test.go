@@ -35,7 +35,7 @@ func TestMigrations(t *testing.T) {
 
 				// An older release printed the beginning of today's script.
 				first, _, _ := strings.Cut(command.run(t, "schema", "--tool", tool), "-- version 2: ")
-				save("sql/V1__outbox.sql", strings.TrimSuffix(first, "--changeset outbox:version-2\n"))
+				save("sql/V1__outbox.sql", strings.TrimSuffix(first, "-- changeset outbox:version-2\n"))
 				upgrade := []string{"schema", "--tool", tool, "--from", "1"}
 				if !db.IsMySQL() {
 					upgrade = append(upgrade, "--partition-done", "day")

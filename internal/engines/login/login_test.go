@@ -108,14 +108,27 @@ func TestWithinEndsASlowSource(t *testing.T) {
 
 func TestCut(t *testing.T) {
 	for dsn, want := range map[string]string{
-		"h/db?a=%2Fx":      "h/db /x",
-		"h/db?a=1&b=2":     "h/db?b=2 1",
-		"h/db?b=2&a=1&c=3": "h/db?b=2&c=3 1",
-		"h/db?ba=2&ab=1":   "h/db?ba=2&ab=1 ",
-		"h/db?a=%zz":       "h/db?a=%zz ",
+		"h/db?a=%2Fx":               "h/db /x",
+		"h/db?a=1&b=2":              "h/db?b=2 1",
+		"h/db?b=2&a=1&c=3":          "h/db?b=2&c=3 1",
+		"h/db?ba=2&ab=1":            "h/db?ba=2&ab=1 ",
+		`b='x a=2' a = 'it\'s' c=3`: "b='x a=2' c=3 it's",
+		"a=1 b=2":                   "b=2 1",
+		"h/db?a=%zz":                "h/db?a=%zz ",
 	} {
 		if rest, value, _ := Cut(dsn, "a"); rest+" "+value != want {
 			t.Errorf("%s: got %q and %q, want %q", dsn, rest, value, want)
+		}
+	}
+}
+
+func TestBesideInPairs(t *testing.T) {
+	const dir = `/it's "a"; {b}`
+	for _, dsn := range []string{"host=h password_file='p w' c=1", `server=h;Password_File = p w ;c=1`, "odbc:password_file={p w};server=h;c=1"} {
+		beside := Beside(dsn, dir)
+		path, _ := find(beside, PasswordFile)
+		if next, _ := find(beside, "c"); path.Value != dir+string(filepath.Separator)+"p w" || next.Value != "1" {
+			t.Errorf("%s: got %s", dsn, beside)
 		}
 	}
 }

@@ -2,52 +2,10 @@ package login
 
 import (
 	"fmt"
-	"net/url"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 )
-
-// find returns where the first option of that name begins and ends in a DSN that ends in
-// ?name=value&name=value.
-func find(dsn, name string) (start, end int, found bool) {
-	at := regexp.MustCompile(`[?&]` + regexp.QuoteMeta(name) + `=[^&]*`).FindStringIndex(dsn)
-	if at == nil {
-		return 0, 0, false
-	}
-	return at[0] + 1, at[1], true
-}
-
-// Cut removes an option from a DSN that ends in ?name=value&name=value, and returns its
-// decoded value. It changes nothing else, and keeps an option whose value is malformed.
-func Cut(dsn, name string) (rest, value string, found bool) {
-	start, end, found := find(dsn, name)
-	if !found {
-		return dsn, "", false
-	}
-	value, err := url.QueryUnescape(dsn[start+len(name)+1 : end])
-	switch {
-	case err != nil:
-		return dsn, "", false
-	case end == len(dsn):
-		return dsn[:start-1], value, true
-	}
-	return dsn[:start] + dsn[end+1:], value, true
-}
-
-// Beside returns dsn with a relative password_file or token_file resolved against dir.
-func Beside(dsn, dir string) string {
-	dir = strings.ReplaceAll(url.QueryEscape(dir+string(filepath.Separator)), "+", "%20") // not all drivers read + as a space
-	for _, name := range []string{PasswordFile, TokenFile} {
-		if _, path, _ := Cut(dsn, name); path != "" && !filepath.IsAbs(path) {
-			start, _, _ := find(dsn, name)
-			start += len(name) + 1
-			dsn = dsn[:start] + dir + dsn[start:]
-		}
-	}
-	return dsn
-}
 
 // foreign holds the login options of other engines, JDBC and .NET, in the form that [Fold] returns.
 var foreign = strings.Fields(`accesstoken authentication authenticationpluginclassname authenticator authtype

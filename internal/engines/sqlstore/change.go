@@ -36,6 +36,8 @@ type Change struct {
 	Choose func(ctx context.Context, tx *sql.Tx, lane, limit int) ([]Chosen, error)
 	// Promote makes the first row of each key its head.
 	Promote func(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error
+
+	locked []int // see Within
 }
 
 // A Chosen is a parked row that an operator's filter selected.
@@ -90,7 +92,7 @@ func (c *Change) run(ctx context.Context, db dialect.DB, limit int, change func(
 	if c.Where.Empty() {
 		return 0, nil
 	}
-	lanes, err := List(ctx, db, c.Read, One[int], c.Lanes, c.Where.After()...)
+	lanes, err := c.lanes(ctx, db)
 	if err != nil {
 		return 0, err
 	}
@@ -108,4 +110,21 @@ func (c *Change) run(ctx context.Context, db dialect.DB, limit int, change func(
 			return c.Promote(ctx, tx, lane, keys)
 		})
 	})
+}
+
+// Within returns a copy of c that works in tx, which has locked a lane. It changes only that lane, and leaves the commit to its caller.
+func (c *Change) Within(tx *sql.Tx, lane int) *Change {
+	within := *c
+	within.locked = []int{lane}
+	within.LockLane = func(context.Context, *sql.Tx, int) error { return nil }
+	within.InTx = func(_ context.Context, _ dialect.DB, do func(*sql.Tx) (bool, error)) (bool, error) { return do(tx) }
+	return &within
+}
+
+// lanes returns the lanes to change.
+func (c *Change) lanes(ctx context.Context, db dialect.DB) ([]int, error) {
+	if c.locked != nil {
+		return c.locked, nil
+	}
+	return List(ctx, db, c.Read, One[int], c.Lanes, c.Where.After()...)
 }

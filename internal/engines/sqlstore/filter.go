@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 // the query planner from using an index.
 type Where struct {
 	All  bool // with no conditions, select every row instead of none
+	ByID bool // the first condition lists ids, so a statement should use the index on id
 	List []Condition
 }
 
@@ -128,8 +130,8 @@ func (e Filters) Done(f dialect.Filter) *Where {
 
 // content returns the conditions on the columns that all messages have.
 func (e Filters) content(f dialect.Filter, table string) *Where {
-	w := &Where{All: f.All}
-	if len(f.IDs) > 0 {
+	w := &Where{All: f.All, ByID: len(f.IDs) > 0}
+	if w.ByID {
 		e.Match(w, table+"id", f.IDs)
 	}
 	if f.Key.Valid {
@@ -157,13 +159,26 @@ func (e Filters) notErased(w *Where) *Where {
 }
 
 // Filtered is a statement with a slot for a filter's conditions.
-type Filtered struct{ Head, Tail string }
+type Filtered struct {
+	Head, Tail string
+	HeadByID   string // if set, it replaces Head for a filter with ids; see [Hints]
+}
+
+// idHint matches a hint for ids.
+var idHint = regexp.MustCompile(`\[ids:([^]]*)]`)
+
+// Hints returns the texts of a statement for filters without and with ids. Only the second keeps the HINT
+// of each [ids:HINT]. With old statistics, a server would otherwise read a whole lane or table for each list of ids.
+func Hints(text string) (plain, byID string) {
+	return idHint.ReplaceAllString(text, ""), idHint.ReplaceAllString(text, "$1")
+}
 
 // Split cuts text at the slot {filter}. It fills in the names afterwards, so a name cannot be
 // mistaken for the slot.
 func Split(text string, expand func(string) string) Filtered {
 	head, tail, _ := strings.Cut(text, "{filter}")
-	return Filtered{expand(head), expand(tail)}
+	plain, byID := Hints(head)
+	return Filtered{Head: expand(plain), Tail: expand(tail), HeadByID: expand(byID)}
 }
 
 // With renders the statement with w's conditions.
@@ -174,6 +189,9 @@ func (q Filtered) With(w *Where) string { return q.Numbered(w, "", 0) }
 // numbers of the statement's own arguments.
 func (q Filtered) Numbered(w *Where, mark string, own int) string {
 	var b strings.Builder
+	if w.ByID {
+		q.Head = cmp.Or(q.HeadByID, q.Head)
+	}
 	b.WriteString(q.Head)
 	for _, c := range w.List {
 		if mark != "" && len(c.Args) > 0 {

@@ -43,3 +43,12 @@ func OnlyPublished(s dialect.Settlement) []dialect.Ref {
 
 // Parks reports whether a settlement adds a parked row or makes one a head. Only then can a key's head need demoting.
 func Parks(t dialect.Settlement) bool { return len(t.Failed)+len(t.FailedParked)+len(t.Hold) > 0 }
+
+// DeadFilter selects the dead rows that have the ids of rows.
+func DeadFilter(rows []dialect.Ref) dialect.Filter {
+	f := dialect.Filter{States: []string{dialect.Dead}}
+	for _, r := range rows {
+		f.IDs = append(f.IDs, r.ID)
+	}
+	return f
+}

@@ -24,10 +24,13 @@ type Watch struct {
 
 // A wakeUp is what a transaction has written to one outbox.
 type wakeUp struct {
-	waker   Waker
-	lanes   []int // one for each ready message
-	delayed bool  // only a poll can find a delayed message
+	waker Waker
+	lanes []int // one for each ready message
+	poll  bool  // a message is delayed, or there are too many to list
 }
+
+// mostListed bounds a wake-up's list, so that a long transaction's memory stays flat.
+const mostListed = 4096
 
 // NewWatch watches tx until [Watch.Stop].
 func NewWatch(tx dialect.Tx) *Watch {
@@ -62,8 +65,8 @@ func (w *Watch) Add(waker Waker, messages []dialect.Message) {
 	u := w.wakeUpOf(waker)
 	for i := range messages {
 		m := &messages[i]
-		if m.Delay > 0 {
-			u.delayed = true
+		if m.Delay > 0 || len(u.lanes) == mostListed {
+			u.poll = true
 		} else {
 			u.lanes = append(u.lanes, m.Lane)
 		}
@@ -85,7 +88,7 @@ func (w *Watch) Committed() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, u := range w.wakeUps {
-		if u.delayed {
+		if u.poll {
 			u.waker.Wake(nil)
 		} else {
 			u.waker.Wake(u.lanes)

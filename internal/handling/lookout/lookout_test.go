@@ -50,7 +50,7 @@ func TestFindsAllInOrder(t *testing.T) {
 	if !slices.EqualFunc(losses, notices[:n-1], func(p dialect.Parked, id uuid.UUID) bool { return p.ID == id }) {
 		t.Errorf("got %d notices, want the oldest %d in order", len(losses), n-1)
 	}
-	due, err := lookout.NextDue(ctx, o, db, 0)
+	due, err := lookout.NextDue(ctx, o, db)
 	must(err)
 	if want := time.Hour; due > want || due < want/2 {
 		t.Errorf("the next message is due in %v, want about %v", due, want)

@@ -34,6 +34,8 @@ type Hooks struct {
 	After  func(s Statement, err error) error
 	// Prepare is called before a statement is prepared.
 	Prepare func()
+	// Close is called before a connection is closed. It may still use the connection.
+	Close func(conn *sql.Conn)
 }
 
 // Open returns a pool that reaches the database through db's connections, with
@@ -131,6 +133,9 @@ func acquire[T any](c *tapConn, s Statement, open func() (T, error), release fun
 
 // Close implements [driver.Conn]: it closes the connection for good.
 func (c *tapConn) Close() error {
+	if c.hooks.Close != nil {
+		c.hooks.Close(c.owner)
+	}
 	pool.Discard(c.owner)
 	if err := c.owner.Close(); err != nil && !errors.Is(err, sql.ErrConnDone) {
 		return err

@@ -26,7 +26,7 @@ func IsJSON(contentType string) bool {
 
 // CheckJSON returns an error unless the payload is JSON in UTF-8. The error names the remedy, and quotes none of the payload.
 func CheckJSON(payload []byte) error {
-	if !utf8.Valid(payload) {
+	if !utf8.Valid(payload) || bytes.IndexByte(payload, 0) >= 0 { // UTF-16 has zero bytes
 		return errors.New("save it as UTF-8")
 	}
 	err := json.Unmarshal(payload, new(json.RawMessage))

@@ -1,4 +1,4 @@
-// Package text shortens and formats values.
+// Package text shortens and formats values, and tells which characters could mislead.
 package text
 
 import (

@@ -2,11 +2,11 @@ package readiness
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 )
 
 // LookEvery is the time between two checks of a backlog.
@@ -18,21 +18,9 @@ type Backlog struct {
 	Stands bool // messages are ready, and no relay has made progress since the previous check
 }
 
-// Head returns a lane's first ready message, or nil. Its error quotes the driver, so no probe may show it.
-func Head(ctx context.Context, o *outbox.Outbox, lane int) (*dialect.Row, error) {
-	rows, err := o.Store().Ready(ctx, o.DB(), lane, 0, dialect.Limit{Rows: 1})
-	if err != nil {
-		return nil, fmt.Errorf("read lane %d: %w", lane, err)
-	}
-	if len(rows) == 0 {
-		return nil, nil //nolint:nilnil // an empty lane is no error
-	}
-	return &rows[0], nil
-}
-
-// Heads holds the id of each lane's first ready message. Unlike ages, the ids show progress even
+// Heads holds the seq of each lane's first ready message. Unlike ages, the seqs show progress even
 // if the database's clock jumps.
-type Heads map[int][16]byte
+type Heads map[int]int64
 
 // Look reads the heads of o, and compares them with the previous ones.
 func (h *Heads) Look(ctx context.Context, o *outbox.Outbox) (Backlog, error) {
@@ -42,18 +30,19 @@ func (h *Heads) Look(ctx context.Context, o *outbox.Outbox) (Backlog, error) {
 	if err != nil {
 		return Backlog{}, err
 	}
+	var heads []sqlrepair.Head
+	if waits {
+		heads, err = sqlrepair.New(engine.Of(o).SQL(), o.DB()).Heads(ctx)
+	}
+	if err != nil {
+		return Backlog{}, err
+	}
 	now, moved := make(Heads), false
-	for lane := 0; waits && lane < o.Tables().Lanes; lane++ {
-		first, err := Head(ctx, o, lane)
-		if err != nil {
-			return Backlog{}, err
-		}
-		if first != nil {
-			now[lane] = first.ID
-		}
-		if before, ok := (*h)[lane]; ok && now[lane] != before {
-			moved = true
-		}
+	for _, head := range heads {
+		now[head.Lane] = head.Seq
+	}
+	for lane, before := range *h {
+		moved = moved || now[lane] != before
 	}
 	*h = now
 	return Backlog{Waits: waits, Stands: len(now) > 0 && !moved}, nil

@@ -12,7 +12,7 @@
 //   - source.go reads an outbox in pages. Package sqlrepair has the statements.
 //   - filter.go checks the conditions that a store does not, and list.go lists parked messages by them. headers.go validates a filter's headers.
 //   - near.go notes the headers that nearly match, and letters.go reads what a receiver says about an undecodable message.
-//   - window.go searches the done table in short statements, and published.go lists a page of it.
+//   - window.go searches the done table in short statements, and published.go lists it. onekey.go sorts the rows of a key.
 //   - set.go holds the selected messages in order.
 //   - waiting.go selects for a requeue or a discard, and change.go carries it out.
 //   - plan.go is where a replay starts. It decides whether the replay needs a list, which done.go selects.
@@ -20,6 +20,7 @@
 //   - replay.go replays one step of a list, or undoes a discard. copy.go gives the messages new ids.
 //   - order.go counts what a command does to the order of keys, and keys.go searches the tables for that.
 //   - undo.go selects the discarded messages that can safely return.
+//   - edit.go reads and stores the contents of edits, in steps of bounded size.
 //   - rest.go finds out whether a message can be edited, and overdue.go whether it will expire instead of being sent.
 //   - notes.go words the warnings, and audit.go shortens a list of ids for the audit log.
 package selection

@@ -3,11 +3,13 @@ package selection
 import (
 	"context"
 	"errors"
+	"iter"
 	"maps"
 	"math"
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 )
 
@@ -29,6 +31,28 @@ func (p places) lower(key, seq int64) {
 
 func (p places) raise(key, seq int64) { p[key] = max(p[key], seq) }
 
+// byLane lists the keys of each lane.
+func (p places) byLane(lanes int) map[int][]int64 {
+	keys := make(map[int][]int64)
+	for key := range p {
+		lane := dialect.LaneOfKey(key, lanes)
+		keys[lane] = append(keys[lane], key)
+	}
+	return keys
+}
+
+// shares splits a set's keys into shares that fit into places. It yields the test for each share's entries.
+func (s *Set) shares() iter.Seq[func(entry) bool] {
+	return func(yield func(func(entry) bool) bool) {
+		n := int64(1 + s.Len/mostKeys)
+		for share := range n {
+			if !yield(func(e entry) bool { return (e.KeyHash&math.MaxInt64)%n == share }) {
+				return
+			}
+		}
+	}
+}
+
 // passed reports whether t is of one of the keys, and has a row after its place.
 func (p places) passed(t Tally) bool {
 	seq, ok := p[t.KeyHash]
@@ -40,6 +64,10 @@ const (
 	mostReady = 200_000
 	mostDone  = 1_000_000
 )
+
+// mostPerID replaces both bounds for each published message that a replay names by its id. The replay itself
+// takes a lookup, and its note must not make it read the archive.
+const mostPerID = 200
 
 // errTooMany ends a search at one of its bounds.
 var errTooMany = errors.New("too many rows")
@@ -55,7 +83,7 @@ func (s *Source) tallyDone(ctx context.Context, f dialect.Filter, wanted places,
 		if most <= 0 {
 			return errTooMany
 		}
-		err := s.try(ctx, &s.reads, s.Window, func(n int) error {
+		err := s.try(ctx, &s.reads, min(s.Window, most), func(n int) error {
 			edge, err := s.tables.DoneEdge(ctx, dialect.Cursor{DoneAt: from, Until: until}, n)
 			if err != nil {
 				return err
@@ -77,19 +105,15 @@ func (s *Source) tallyDone(ctx context.Context, f dialect.Filter, wanted places,
 }
 
 // tallyWaiting passes tallies of the keys' ready and parked rows to visit. It skips
-// a tally that has no row after its key's place.
-func (s *Source) tallyWaiting(ctx context.Context, keys places, visit func(Tally)) error {
+// a tally that has no row after its key's place. It examines up to about most ready rows.
+func (s *Source) tallyWaiting(ctx context.Context, keys places, most int, visit func(Tally)) error {
 	ifPassed := func(t Tally) {
 		if keys.passed(t) {
 			visit(t)
 		}
 	}
-	byLane := make(map[int][]int64)
-	for key := range keys {
-		lane := dialect.LaneOfKey(key, s.lanes)
-		byLane[lane] = append(byLane[lane], key)
-	}
-	left := mostReady
+	byLane := keys.byLane(s.lanes)
+	left := most
 	for _, lane := range slices.Sorted(maps.Keys(byLane)) {
 		first := int64(math.MaxInt64)
 		for _, key := range byLane[lane] {
@@ -100,19 +124,47 @@ func (s *Source) tallyWaiting(ctx context.Context, keys places, visit func(Tally
 			return err
 		}
 		left -= read
-		err = inParts(ctx, s, &s.lookups, byLane[lane], func(part []int64) error {
+	}
+	if err := s.tallyParked(ctx, byLane, ifPassed); err != nil {
+		return err
+	}
+	if left <= 0 {
+		return errTooMany
+	}
+	return nil
+}
+
+// tallyParked passes tallies of the keys' parked rows to visit, and perhaps of others. It skips scheduled rows.
+//
+// With old statistics, a server reads a whole lane for a list of keys. So if a lane needs several lists, one pass replaces them all.
+func (s *Source) tallyParked(ctx context.Context, byLane map[int][]int64, visit func(Tally)) error {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(byLane)), func(keys []int64) bool { return len(keys) > Step }) {
+		return s.lookUpParked(ctx, byLane, visit)
+	}
+	placed := dialect.Filter{States: []string{dialect.Retry, dialect.Shelved, dialect.Held, dialect.Dead}}
+	return s.pages(ctx, Row{}, func(last Row, n int) ([]Row, error) {
+		return s.tables.Parked(ctx, placed, last.Pos, n)
+	}, func(page []Row) error {
+		for i := range page {
+			r := &page[i]
+			visit(Tally{KeyHash: r.KeyHash, Seq: r.Seq, Followers: sqlstore.Bit(r.State == dialect.Held)})
+		}
+		return nil
+	})
+}
+
+func (s *Source) lookUpParked(ctx context.Context, byLane map[int][]int64, visit func(Tally)) error {
+	for _, lane := range slices.Sorted(maps.Keys(byLane)) {
+		err := inParts(ctx, s, &s.lookups, byLane[lane], func(part []int64) error {
 			list, err := s.tables.TallyParked(ctx, lane, part)
 			if err == nil {
-				visitAll(list, ifPassed)
+				visitAll(list, visit)
 			}
 			return err
 		})
 		if err != nil {
 			return err
 		}
-	}
-	if left <= 0 {
-		return errTooMany
 	}
 	return nil
 }
@@ -121,7 +173,7 @@ func (s *Source) tallyWaiting(ctx context.Context, keys places, visit func(Tally
 func (s *Source) tallyReady(ctx context.Context, lane int, after int64, most int, visit func(Tally)) (read int, err error) {
 	for more := true; more && read < most; {
 		var page []Tally
-		err = s.try(ctx, &s.reads, pageRows, func(n int) (err error) {
+		err = s.try(ctx, &s.reads, min(pageRows, most-read), func(n int) (err error) {
 			page, err = s.tables.TallyReady(ctx, lane, after, n)
 			more = len(page) == n
 			return err

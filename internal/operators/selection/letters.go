@@ -3,6 +3,7 @@ package selection
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/google/uuid"
@@ -46,45 +47,65 @@ func (s *Source) readLetters(ctx context.Context, table dialect.Table, rows []Ro
 }
 
 // otherParts returns the waiting parts of the same messages as the given ones, without those.
-//
-// A part's id is a hash of the first part's. So it takes a list of all undecodable messages to find that one.
 func (s *Source) otherParts(ctx context.Context, parts []Row) (others []Row, err error) {
 	if len(parts) == 0 {
 		return nil, nil
 	}
-	waiting := make(map[[16]byte]Row)
-	all := Filter{Filter: dialect.Filter{Type: frozen.UndecodableType, States: []string{dialect.Ready, dialect.Retry, dialect.Shelved, dialect.Held, dialect.Dead}}}
-	now, err := s.tables.Now(ctx)
-	if err != nil {
+	ids, err := s.otherPartIDs(ctx, parts)
+	if err != nil || len(ids) == 0 {
 		return nil, err
 	}
-	err = s.walk(ctx, all, now, 0, func(r *Row) bool {
-		if r.Letter.Parts > 0 {
-			waiting[r.ID] = *r
-		}
+	waiting := make(map[[16]byte]Row) // a walk may find a part twice
+	err = s.walkParts(ctx, dialect.Filter{IDs: ids}, func(r *Row) bool {
+		waiting[r.ID] = *r
 		return true
 	})
-	given := make(map[[16]byte]bool)
+	return slices.Collect(maps.Values(waiting)), err
+}
+
+// otherPartIDs returns the ids that the given parts lack to make up whole messages.
+//
+// A part's id is a hash of the first part's. So if that one is not given, it takes a search of the undecodable messages.
+func (s *Source) otherPartIDs(ctx context.Context, parts []Row) (others [][16]byte, err error) {
+	unmatched := make(map[[16]byte]bool)
 	for _, id := range idsOf(parts) {
-		given[id] = true
+		unmatched[id] = true
 	}
-	for first := range waiting {
-		letter := waiting[first].Letter
-		if letter.Part > 0 {
-			continue
-		}
-		ids := make([][16]byte, letter.Parts)
-		for i := range ids {
-			ids[i] = PartID(first, i)
-		}
-		if !slices.ContainsFunc(ids, func(id [16]byte) bool { return given[id] }) {
-			continue
-		}
-		for _, id := range ids {
-			if r, waits := waiting[id]; waits && !given[id] {
-				others = append(others, r)
+	// match takes the message of r, if r is its first part and any part is given. It reports whether given parts remain.
+	match := func(r *Row) bool {
+		var lacking [][16]byte
+		before := len(unmatched)
+		for i := 0; r.Letter.Part == 0 && i < r.Letter.Parts; i++ {
+			if id := PartID(r.ID, i); unmatched[id] {
+				delete(unmatched, id)
+			} else {
+				lacking = append(lacking, id)
 			}
 		}
+		if len(unmatched) < before {
+			others = append(others, lacking...)
+		}
+		return len(unmatched) > 0
 	}
+	for i := range parts {
+		if !match(&parts[i]) {
+			return others, nil
+		}
+	}
+	var search dialect.Filter
+	if len(parts) == 1 {
+		search.Key, search.Topic = parts[0].Key, parts[0].Topic
+	}
+	err = s.walkParts(ctx, search, match)
 	return others, err
+}
+
+// walkParts passes the waiting parts that match f to visit, until that returns false.
+func (s *Source) walkParts(ctx context.Context, f dialect.Filter, visit func(*Row) bool) error {
+	f.Type, f.States = frozen.UndecodableType, []string{dialect.Ready, dialect.Retry, dialect.Shelved, dialect.Held, dialect.Dead}
+	now, err := s.tables.Now(ctx)
+	if err != nil {
+		return err
+	}
+	return stopped(s.walk(ctx, Filter{Filter: f}, now, 0, func(r *Row) bool { return r.Letter.Parts == 0 || visit(r) }))
 }

@@ -58,7 +58,11 @@ func (o Order) DiscardNotes(c *Counts) (notes Notes) {
 func (p *Plan) Notes() (notes Notes) {
 	notes.Count(p.Order.Overtaken, "key", "delivery has gone on in %s, so messages would arrive out of order, after newer ones")
 	if p.Order.Doubt != "" {
-		notes = append(notes, "cannot know all the keys that have gone on, because "+p.Order.Doubt+": messages may arrive out of order")
+		note := "cannot know all the keys that have gone on, because " + p.Order.Doubt + ": messages may arrive out of order"
+		if len(p.q.IDs) > 0 && p.Order.Doubt == doubtSize {
+			note += "; outbox find, with a message's key, lists the newer ones"
+		}
+		notes = append(notes, note)
 	}
 	notes.Count(p.Spared.Overtaken, "message", "this leaves %s discarded for that reason: --reorder sends those too")
 	notes.Count(p.Spared.Expired, "expired message", "this leaves out %s: to send one anyway, give its --id to outbox replay")

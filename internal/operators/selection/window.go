@@ -42,7 +42,7 @@ func (s *Source) windows(ctx context.Context, q Request, visit func([]Row) error
 	for at := &q.Cursor; at != nil; {
 		var page []Row
 		var next *dialect.Cursor
-		err := s.try(ctx, &s.reads, s.Window, func(rows int) (err error) {
+		err := s.try(ctx, &s.reads, s.nextRead(s.Window), func(rows int) (err error) {
 			limit := min(rows, pageRows)
 			next, err = s.inWindow(ctx, at, rows, func() (_ *dialect.Cursor, err error) {
 				page, err = read(ctx, q.Filter.Filter, dialect.Cursor{DoneAt: at.DoneAt, Pos: at.Pos, Until: at.Edge}, limit)

@@ -10,9 +10,9 @@ package shell
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/outbox-suite/outbox/internal/helpers/text"
 )
 
 // Quote quotes s as one literal shell word. The result never looks like a flag.
@@ -28,19 +28,17 @@ func Quote(s string) string {
 // keeps its meaning in shells that know $'…', such as bash and zsh.
 func Visible(line string) string {
 	var b strings.Builder
-	for line != "" {
-		r, size := utf8.DecodeRuneInString(line)
+	for _, c := range text.Chars(line) {
 		switch {
-		case r == '\n':
+		case c.Plain():
+			b.WriteString(c.Bytes)
+		case c.Rune == '\n':
 			b.WriteString(`'$'\n''`)
-		case r == utf8.RuneError || !strconv.IsPrint(r):
-			for i := range size {
-				fmt.Fprintf(&b, `'$'\x%02x''`, line[i])
+		default: // even an ordinary one may get lost when it is copied
+			for _, part := range []byte(c.Bytes) {
+				fmt.Fprintf(&b, `'$'\x%02x''`, part)
 			}
-		default:
-			b.WriteRune(r)
 		}
-		line = line[size:]
 	}
 	return b.String()
 }

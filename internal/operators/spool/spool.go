@@ -2,9 +2,8 @@
 package spool
 
 import (
-	"bufio"
 	"bytes"
-	"encoding/binary"
+	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
@@ -15,7 +14,7 @@ import (
 // runLength is the number of records that are sorted in memory at a time.
 const runLength = 1 << 15
 
-// A Spool collects records, and returns them in order. T must have a fixed size, as package binary defines it.
+// A Spool collects records, and returns them in order. It keeps what package gob keeps of a T.
 //
 // Full runs of records go to a [File].
 type Spool[T any] struct {
@@ -41,25 +40,28 @@ func (s *Spool[T]) Add(record T) {
 // encode sorts the pending records and returns their bytes.
 func (s *Spool[T]) encode() []byte {
 	slices.SortFunc(s.pending, s.compare)
-	data, err := binary.Append(nil, binary.NativeEndian, s.pending)
-	if err != nil {
-		panic(err) // T has no fixed size
+	var data bytes.Buffer
+	run := gob.NewEncoder(&data)
+	for i := range s.pending {
+		if err := run.Encode(&s.pending[i]); err != nil {
+			panic(err) // gob cannot encode a T
+		}
 	}
-	return data
+	return data.Bytes()
 }
 
 // A head is the next record of a run.
 type head[T any] struct {
 	record T
-	rest   io.Reader
+	rest   *gob.Decoder
 }
 
 // All yields the records in order. Of those that compare equal, it yields one. It ends after an error.
 func (s *Spool[T]) All() iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		heads, err := s.advance(nil, bytes.NewReader(s.encode()))
+		heads, err := s.advance(nil, gob.NewDecoder(bytes.NewReader(s.encode())))
 		for i := 0; i < len(s.runs) && err == nil; i++ {
-			heads, err = s.advance(heads, bufio.NewReader(io.NewSectionReader(s.runs[i], 0, s.runs[i].Size())))
+			heads, err = s.advance(heads, gob.NewDecoder(io.NewSectionReader(s.runs[i], 0, s.runs[i].Size())))
 		}
 		var record T
 		for len(heads) > 0 && err == nil {
@@ -78,9 +80,9 @@ func (s *Spool[T]) All() iter.Seq2[T, error] {
 }
 
 // advance reads a run's next record, if any, and inserts it into the sorted heads.
-func (s *Spool[T]) advance(heads []head[T], run io.Reader) ([]head[T], error) {
+func (s *Spool[T]) advance(heads []head[T], run *gob.Decoder) ([]head[T], error) {
 	next := head[T]{rest: run}
-	err := binary.Read(run, binary.NativeEndian, &next.record)
+	err := run.Decode(&next.record)
 	if errors.Is(err, io.EOF) {
 		return heads, nil
 	}

@@ -84,7 +84,7 @@ var rules = []rule{
 	// These are the command's packages, lowest layer first. Each may import only some of the packages before it.
 	{folder: room + "cli", own: []string{".", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: room + "awsconfig", own: []string{"internal"}, others: []string{"github.com/aws"}},
-	{folder: room + "input", own: []string{".", "internal", room + "cli"}, others: []string{"github.com/google/uuid"}},
+	{folder: room + "input", own: []string{".", "internal", room + "cli"}, others: []string{"github.com/google/uuid", "golang.org/x/text"}},
 	{
 		folder: room + "database",
 		own:    []string{".", "dialect", "receive", "postgres", "mysql", "sqlserver", "oracle", "sqlite", "internal", room + "cli", room + "awsconfig"},
@@ -98,7 +98,7 @@ var rules = []rule{
 	{folder: room + "relayflags", own: []string{".", "relay", "receive", "publish/cloudevents", "internal/helpers/timestamp", room + "cli", room + "database"}},
 	{
 		folder: room + "shopfile",
-		own:    []string{".", "relay", "receive", "shop", "publish/cloudevents", "internal", room + "cli", room + "database", room + "broker", room + "relayflags"},
+		own:    []string{".", "relay", "receive", "shop", "publish/cloudevents", "internal", room + "cli", room + "input", room + "database", room + "broker", room + "relayflags"},
 		others: []string{"go.yaml.in/yaml/v3"},
 	},
 	{folder: room + "scope", own: []string{".", "shop", "internal", room + "cli", room + "database", room + "shopfile"}},

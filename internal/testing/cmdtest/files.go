@@ -2,11 +2,13 @@ package cmdtest
 
 import (
 	"crypto/tls"
+	"encoding/binary"
 	"encoding/pem"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
+	"unicode/utf16"
 )
 
 // ReadFile returns the text of a file.
@@ -63,4 +65,17 @@ func MadeUpAWS(t *testing.T) {
 	} {
 		t.Setenv(name, value)
 	}
+}
+
+// UTF16 encodes text as UTF-16. It adds no byte order mark.
+func UTF16(text string, bigEndian bool) string {
+	var order binary.AppendByteOrder = binary.LittleEndian
+	if bigEndian {
+		order = binary.BigEndian
+	}
+	var b []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		b = order.AppendUint16(b, unit)
+	}
+	return string(b)
 }

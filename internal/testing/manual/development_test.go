@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -63,15 +64,13 @@ func TestResetRecipe(t *testing.T) {
 	}
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect) {
 		broker := developmentBroker(t)
-		publisher, err := redis.New(broker, redis.Config{})
-		succeed(t, err)
 		box := migrated(t, db, d, outbox.Config{Revisions: true})
 		id := uuid.New()
 		enqueueNote(t, box, id, "handled")
-		succeed(t, outboxtest.Drain(t.Context(), box, publisher))
+		publishTo(t, box, broker)
 		expectNote(t, box, broker, "handled")
 		enqueueNote(t, box, uuid.New(), "left at the broker")
-		succeed(t, outboxtest.Drain(t.Context(), box, publisher))
+		publishTo(t, box, broker)
 		enqueueNote(t, box, uuid.New(), "left in the outbox")
 		operator, err := box.As("ada", "a forgotten pause")
 		succeed(t, err)
@@ -83,7 +82,7 @@ func TestResetRecipe(t *testing.T) {
 		succeed(t, broker.Do(t.Context(), command[1], command[2]).Err())
 
 		enqueueNote(t, box, id, "new")
-		succeed(t, outboxtest.Drain(t.Context(), box, publisher))
+		publishTo(t, box, broker)
 		expectNote(t, box, broker, "new")
 		if n := countOf(t, db, "billing_parked"); n != 0 {
 			t.Errorf("the consumer has %d losses or failed messages, want none", n)
@@ -124,22 +123,37 @@ func enqueueNote(t *testing.T, box *outbox.Outbox, id uuid.UUID, note string) {
 	m, err := orderNoted.Message("order-1", note)
 	succeed(t, err)
 	m.ID = id
+	enqueueOne(t, box, m)
+}
+
+func enqueueOne(t *testing.T, box *outbox.Outbox, m outbox.Message) {
+	t.Helper()
 	succeed(t, box.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
 		_, err := box.Enqueue(ctx, tx, m)
 		return err
 	}))
 }
 
-// expectNote runs the consumer billing, in the database of box, until it has finished a message.
 func expectNote(t *testing.T, box *outbox.Outbox, broker *goredis.Client, want string) {
+	t.Helper()
+	if got := handleNotes(t, box, broker, 1); !slices.Equal(got, []string{want}) {
+		t.Fatalf("handled %q, want %q", got, want)
+	}
+}
+
+// handleNotes runs the consumer billing, in the database of box, until it has finished or parked n messages.
+// It returns the handled notes, sorted.
+func handleNotes(t *testing.T, box *outbox.Outbox, broker *goredis.Client, n int) (got []string) {
 	t.Helper()
 	source, err := redis.NewSource(&goredis.Options{Addr: broker.Options().Addr}, redis.SourceConfig{Streams: []string{"orders"}})
 	succeed(t, err)
 	billing := outboxtest.NewConsumer(t, box, consumer.Config{
 		Name: "billing", Source: source, Revisions: true,
 	})
-	var got []string // the notes share a key, so their handlers run one at a time
+	var mu sync.Mutex
 	consumer.Handle(billing, orderNoted, func(_ context.Context, _ *sql.Tx, note string) error {
+		mu.Lock()
+		defer mu.Unlock()
 		got = append(got, note)
 		return nil
 	})
@@ -147,11 +161,13 @@ func expectNote(t *testing.T, box *outbox.Outbox, broker *goredis.Client, want s
 	defer stop()
 	stopped := make(chan error, 1)
 	go func() { stopped <- billing.Run(ctx) }()
-	await.True(t, "a finished message", func() bool { return countOf(t, box.DB(), "billing_done") > 0 })
+	await.True(t, "finished messages", func() bool {
+		return countOf(t, box.DB(), folded(box.Dialect(), "billing_done"))+countOf(t, box.DB(), folded(box.Dialect(), "billing_parked")) >= n
+	})
 	stop()
-	if err := <-stopped; err != nil || !slices.Equal(got, []string{want}) {
-		t.Fatalf("handled %q, error %v; want %q", got, err, want)
-	}
+	succeed(t, <-stopped)
+	slices.Sort(got)
+	return got
 }
 
 // developmentBroker starts an empty Redis that ends with the test.

@@ -26,10 +26,11 @@ var Engine = &storetest.Engine{
 		"{now}", "clock_timestamp()", "{arg}", "$1", "{true}", "true",
 		"{uuid}", "md5(random()::text || random()::text)::uuid", // gen_random_uuid needs PostgreSQL 13
 	},
-	AddSeconds:  "%s + interval '%d seconds'",
-	AwaitWaiter: func(f *storetest.Fixture, holder *sql.Tx) { AwaitBlocked(f, PID(f, holder), 1) },
-	RetriesTwin: true,
-	TwinReason:  sqlstore.SurfacedTwice,
+	AddSeconds:   "%s + interval '%d seconds'",
+	AwaitWaiter:  func(f *storetest.Fixture, holder *sql.Tx) { AwaitBlocked(f, PID(f, holder), 1) },
+	RetriesTwin:  true,
+	ListsChanges: true,
+	TwinReason:   sqlstore.SurfacedTwice,
 }
 
 func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }

@@ -46,7 +46,7 @@ func (s Suite) Run(t *testing.T) {
 	tests := map[string]func(*storetest.Fixture){
 		"AtOnce": atOnce, "Overtaken": overtaken, "Missing": missing, "OtherLanes": otherLanes, "Versions": versions,
 		"UsersOwn": s.usersOwn, "Roles": s.roles, "CallersRights": s.callersRights, "Cancel": s.cancel, "Deadline": deadline,
-		"Upgrade": s.upgrade, "Mangled": mangled,
+		"Upgrade": s.upgrade, "Mangled": mangled, "UsersColumns": s.usersColumns,
 	}
 	if s.Trigger != nil {
 		tests["Trigger"] = s.trigger
@@ -245,4 +245,17 @@ func (s Suite) trigger(f *storetest.Fixture) {
 	rows := f.Ready(dialect.LaneOfKey(hash, f.Tables.Lanes), 0, dialect.Limit{Rows: 9})
 	f.Is("messages", f.Count(`SELECT count(*) FROM {ready}`), 1)
 	f.Is("hash and payload", fmt.Sprint(rows[0].KeyHash.V, string(rows[0].Payload)), fmt.Sprint(hash, `{"note": "C:\\new"}`))
+}
+
+// usersColumns checks that no column of a user takes the place of a parameter or a variable.
+func (s Suite) usersColumns(f *storetest.Fixture) {
+	f.AddUsersColumns()
+	s.cancel(f)
+	f.OK(record(f))
+	f.Clear()
+	for range 2 {
+		_, err := enqueue(f, optional.RoutineCall{Key: sql.Null[string]{V: "k", Valid: true}, Revisions: true})
+		f.OK(err)
+	}
+	f.Is("revisions", f.List(`SELECT topic, revision FROM {ready} ORDER BY seq`), "[k 1 k 2]")
 }

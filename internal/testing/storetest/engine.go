@@ -46,6 +46,7 @@ type Engine struct {
 	RetriesTwin    bool   // Requeue retries such a message instead of scheduling it
 	KeepsRenewal   bool   // Settle does not renew a lease that already ends a little later than a renewed one would
 	NumbersAsNamed bool   // Settle numbers parked and done rows in the order of its lists, not by seq
+	ListsChanges   bool   // ALTER TABLE takes a list of changes
 	ReadsBlocked   bool   // Ready returns the payloads of blocked rows
 }
 

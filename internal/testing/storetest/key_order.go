@@ -58,10 +58,10 @@ func testRestOf(f *Fixture) {
 	f.park(lease, "a1:dead* a2:held a3:held b1:retry* b2:held c1:dead c2:retry* c3:held")
 	check := func(m *dialect.Parked, want string) {
 		f.Helper()
-		rest, err := selection.New(f.Resolved(), f.DB, Lanes).RestOf(f.Context(), m)
+		rests, err := selection.New(f.Resolved(), f.DB, Lanes).RestOf(f.Context(), m)
 		f.OK(err)
 		got := "at rest"
-		switch {
+		switch rest := rests[0]; {
 		case rest.Gone:
 			got = "gone"
 		case rest.Unpaused != nil:

@@ -179,6 +179,6 @@ func testLeaseLength(f *Fixture) {
 		f.Exec(`UPDATE {lane} SET lease_until = {past}`)
 		f.Exec(`UPDATE {meta} SET purge_at = ` + end) // remembers the earliest end
 		set()
-		f.Is("lanes whose lease ends in time", f.List(`SELECT lane FROM {lane} CROSS JOIN {meta} WHERE lease_until BETWEEN purge_at AND `+end), "[1]")
+		f.Is("lanes whose lease ends in time", f.List(`SELECT l.lane FROM {lane} l CROSS JOIN {meta} m WHERE l.lease_until BETWEEN m.purge_at AND `+end), "[1]")
 	}
 }

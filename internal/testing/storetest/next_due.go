@@ -23,7 +23,7 @@ func testNextDue(f *Fixture) {
 	const day = 24 * time.Hour
 	box := f.bound()
 	next := func() time.Duration {
-		due, err := lookout.NextDue(f.Context(), box, f.DB, 0)
+		due, err := lookout.NextDue(f.Context(), box, f.DB)
 		f.OK(err)
 		return due
 	}
@@ -36,7 +36,7 @@ func testNextDue(f *Fixture) {
 
 	f.schedule(2, 1, frozen.LossDelay)
 	f.Is("a notice", next().Round(day), frozen.LossDelay)
-	f.schedule(0, 100, 9*day) // the rest lie beyond the first page
+	f.schedule(0, 100, 9*day)
 	f.schedule(0, 1, 8*day)
 	f.Is("the newest of many in a lane", next().Round(day), 8*day)
 	f.schedule(Lanes-1, 1, 6*day)
@@ -54,7 +54,7 @@ func testNextDueReadsFew(f *Fixture) {
 		f.schedule(0, n, time.Hour)
 		f.schedule(2, n, time.Hour)
 		return f.parkedReads(conn, "NextDue", func() error {
-			_, err := lookout.NextDue(f.Context(), box, conn, 0)
+			_, err := lookout.NextDue(f.Context(), box, conn)
 			return err
 		})
 	}

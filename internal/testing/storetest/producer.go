@@ -59,7 +59,7 @@ func testDuplicates(f *Fixture) {
 }
 
 // BenchmarkRevise commits one message per transaction over many keys: without a revision, with
-// the next one, and with a given one. Each key has had a revision before.
+// the next one, and with a given one. Each key has had a revision before. It then measures calls with many messages.
 func BenchmarkRevise(b *testing.B, unmigrated func(*testing.B) *Fixture) {
 	const keys = 1000
 	for _, how := range []string{"Plain", "Next", "Given"} {
@@ -92,5 +92,16 @@ func BenchmarkRevise(b *testing.B, unmigrated func(*testing.B) *Fixture) {
 				commit(n)
 			}
 		})
+	}
+	for _, n := range []int{100, 5000} {
+		for _, keys := range []int{10, n} {
+			for _, given := range []bool{false, true} {
+				b.Run(fmt.Sprintf("messages=%d,keys=%d,given=%t", n, keys, given), func(b *testing.B) {
+					f := unmigrated(b).withLanes(16)
+					f.Migrate()
+					benchmarkBulk(b, f, n, keys, given)
+				})
+			}
+		}
 	}
 }

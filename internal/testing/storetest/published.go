@@ -3,12 +3,14 @@ package storetest
 import (
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 	"github.com/outbox-suite/outbox/internal/operators/selection"
@@ -77,11 +79,13 @@ func testListInWindows(f *Fixture) {
 			source, q := f.windowed(window, dialect.Filter{})
 			var got strings.Builder
 			for range 3 {
-				rows, next, err := source.ListDone(f.Context(), q, limit)
+				next, err := source.ListDone(f.Context(), q, limit, func(rows []selection.Row) error {
+					for i := range rows {
+						got.WriteString(rows[i].Topic)
+					}
+					return nil
+				})
 				f.OK(err)
-				for i := range rows {
-					got.WriteString(rows[i].Topic)
-				}
 				if next == "" {
 					break
 				}
@@ -91,6 +95,18 @@ func testListInWindows(f *Fixture) {
 			f.Is(fmt.Sprint("pages with a window of ", window), got.String(), want)
 		}
 	}
+
+	// A short page asks for few rows, or paging would read the same rows many times.
+	_, q := f.windowed(1, dialect.Filter{})
+	thousands := regexp.MustCompile(`\b20{3,4}([^-\d]|$)`) // but not a date in 2000
+	watched := watchedKeys{Store: f.Store, before: func(bool) error { return nil }, saw: func(text string) {
+		if thousands.MatchString(text) {
+			f.Errorf("a page of one message runs %s", text)
+		}
+	}}
+	source := selection.New(engine.New(f.Engine.Dialect, watched), f.DB, f.Tables.Lanes)
+	_, err := source.ListDone(f.Context(), q, 1, func([]selection.Row) error { return nil })
+	f.OK(err)
 }
 
 func testFindPublished(f *Fixture) {

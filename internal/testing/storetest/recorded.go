@@ -37,6 +37,8 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 		rows(tables.Lookup(ctx, table, peek.EveryCondition(1)))
 	}
 	rows(tables.Parked(ctx, dialect.Filter{}, 0, 9))
+	rows(tables.Parked(ctx, dialect.Filter{}, 1, 9))
+	rows(tables.ReadyOfKeys(ctx, nil, lane, 0, 9, 9))
 	rows(tables.ReadyOfKeys(ctx, []int64{1, 2}, lane, 0, 9, 9))
 	ready := rows(tables.Ready(ctx, dialect.Filter{}, lane, 0, 9))
 	f.OK(tables.Hold(ctx, lane, ready))
@@ -46,7 +48,7 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.Is("restored rows", restored, 2)
 
 	rows(tables.DoneWithReason(ctx, dialect.Filter{Outcome: dialect.Published}, all, 9))
-	rows(tables.Head(ctx, lane, 1))
+	f.readForEdit(tables, [][16]byte{delayed.ID})
 	_, err = tables.Deadlines(ctx, [][16]byte{delayed.ID})
 	f.OK(err)
 	_, err = tables.DoneContents(ctx, [][16]byte{delayed.ID}, true)
@@ -61,7 +63,9 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.OK(err)
 	_, err = tables.HasFailedRetry(ctx, 2)
 	f.OK(err)
-	_, err = tables.FirstDue(ctx, 2)
+	_, _, err = tables.FirstDue(ctx)
+	f.OK(err)
+	_, err = tables.Heads(ctx)
 	f.OK(err)
 	_, err = tables.Backlog(ctx, 9)
 	f.OK(err)
@@ -76,8 +80,28 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	}
 	rows(checking.Ready(ctx, dialect.Filter{}, lane, 0, 9))
 	rows(checking.Parked(ctx, dialect.Filter{}, 0, 9))
+	rows(checking.Parked(ctx, dialect.Filter{}, 1, 9))
 	rows(checking.Done(ctx, dialect.Filter{}, all, 9))
 	return f.listing("repair", executed()[before:])
+}
+
+// readForEdit runs the shared statements of an edit.
+func (f *Fixture) readForEdit(tables *sqlrepair.Tables, ids [][16]byte) {
+	ctx := f.Context()
+	_, err := tables.ParkedSizes(ctx, ids)
+	f.OK(err)
+	list, err := tables.ParkedMessages(ctx, ids)
+	f.OK(err)
+	_, err = tables.Blockers(ctx, ids)
+	f.OK(err)
+	_, err = tables.ParkedAt(ctx, []int64{1, 2})
+	f.OK(err)
+	for _, table := range []dialect.Table{dialect.ReadyTable, dialect.ParkedTable, dialect.DoneTable} {
+		_, err = tables.ComparePayloads(ctx, table, ids, nil)
+		f.OK(err)
+	}
+	same := dialect.Edit{Old: &list[0], Headers: list[0].Headers, Payload: list[0].Payload}
+	f.OK(tables.Edit(ctx, []dialect.Edit{same}, func(*sql.Tx) error { return nil }, nil))
 }
 
 // ProbeStatements is like [Fixture.MoveStatements] for the statements that try the roles' privileges.

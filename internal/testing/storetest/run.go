@@ -13,20 +13,32 @@ import (
 var ownTables = []string{
 	"EditDuringMove", "EraseDuringMove", "Identity", "MoveHoldsLanes", "NewerSchema", "Reports", "Stamp", // they change the schema
 	"Discard", "ParkedFilters", "Purge", "SettleMoves", // they expect sequences to start at 1
-	"KeyCostFlat", "NextDueReadsFew", "ShelfCostFlat", // other tests' deleted rows and statistics would count
+	"ArchiveCost", "KeyCostFlat", "PartsCost", "NextDueReadsFew", "ShelfCostFlat", // other tests' deleted rows and statistics would count
 }
 
 // Run runs the suite. It calls unmigrated for a new outbox without tables.
 //
 // A migration costs more than most tests, so those share one outbox. Each finds it empty, and has a new
 // store and pool.
-func Run(t *testing.T, unmigrated func(*testing.T) *Fixture) {
+func Run(t *testing.T, unmigrated func(*testing.T) *Fixture) { run(t, unmigrated, func(*Fixture) {}) }
+
+// RunWithUsersColumns is like [Run], with [Fixture.AddUsersColumns] on the shared outbox.
+func RunWithUsersColumns(t *testing.T, unmigrated func(*testing.T) *Fixture) {
+	run(t, unmigrated, (*Fixture).AddUsersColumns)
+}
+
+func run(t *testing.T, unmigrated func(*testing.T) *Fixture, alter func(*Fixture)) {
 	migrated := func(t *testing.T) *Fixture {
 		f := unmigrated(t)
 		f.Migrate()
 		return f
 	}
-	shared := migrated(t)
+	altered := func() *Fixture {
+		f := migrated(t)
+		alter(f)
+		return f
+	}
+	shared := altered()
 	for _, test := range tests {
 		passed := t.Run(test.name, func(t *testing.T) {
 			if slices.Contains(ownTables, test.name) {
@@ -36,9 +48,10 @@ func Run(t *testing.T, unmigrated func(*testing.T) *Fixture) {
 			test.run(shared.reuse(t))
 		})
 		if !passed {
-			shared = migrated(t) // the test may have left locks
+			shared = altered() // the test may have left locks
 		}
 	}
+	t.Run("UsersColumns", func(t *testing.T) { testUsersColumns(unmigrated(t)) })
 	for range 5 {
 		t.Run("MigrateRaced", func(t *testing.T) { testMigrateRaced(unmigrated(t)) })
 	}
@@ -48,9 +61,9 @@ func Run(t *testing.T, unmigrated func(*testing.T) *Fixture) {
 }
 
 // reuse empties the outbox, and returns a fixture for another test on it. Sequences keep their values.
-func (f *Fixture) reuse(t *testing.T) *Fixture {
-	t.Helper()
-	g := f.in(t)
+func (f *Fixture) reuse(tb testing.TB) *Fixture {
+	tb.Helper()
+	g := f.in(tb)
 	g.Clear()
 	for table := range strings.FieldsSeq("{inbox} {revision} {progress} {audit} {relay} {receiver} {control}") {
 		g.Exec(`DELETE FROM ` + table)

@@ -137,6 +137,7 @@ func (e engine) cataloged(t *testing.T, db *sql.DB) (all []string) {
 			if e.name == "sqlite" {
 				line = sameSpelling(line)
 			}
+			line = addedNothing.ReplaceAllString(line, "$1")
 			all = append(all, line)
 		}
 		if err := errors.Join(rows.Err(), rows.Close()); err != nil { //nolint:sqlclosecheck // in a loop
@@ -145,6 +146,9 @@ func (e engine) cataloged(t *testing.T, db *sql.DB) (all []string) {
 	}
 	return all
 }
+
+// addedNothing matches MySQL's default for a time, which releases up to 0.8.0 wrote without ADDTIME.
+var addedNothing = regexp.MustCompile(`addtime\((utc_timestamp\(6\)),0\)`)
 
 // spelling matches comments and white space. SQLite stores both.
 var spelling = regexp.MustCompile(`(\s|--.*|/\* now \*/)+`)

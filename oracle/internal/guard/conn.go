@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/engines/pool"
 	"github.com/outbox-suite/outbox/internal/handling"
 )
 
@@ -109,8 +110,14 @@ func (c *guardedConn) Ping(ctx context.Context) error {
 	return c.after(ctx, c.Conn.Ping(ctx))
 }
 
-// ExecContext implements [driver.ExecerContext].
+// ExecContext implements [driver.ExecerContext]. DDL has no time limit until ctx ends. go-ora then only sends a break,
+// and needs the limit if the server stays silent.
 func (c *guardedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	if pool.IsDDL(query) {
+		c.socket.lift(true)
+		defer c.socket.lift(false)
+		defer context.AfterFunc(ctx, func() { c.socket.lift(false) })()
+	}
 	result, err := c.Conn.ExecContext(ctx, query, args)
 	return result, c.after(ctx, err)
 }

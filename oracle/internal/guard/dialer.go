@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -53,14 +54,37 @@ func (d Dialer) DialContext(ctx context.Context, network, address string) (net.C
 type connection struct {
 	net.Conn
 	least atomic.Int64 // the shortest time for an answer
+
+	mu     sync.Mutex
+	limit  time.Duration // the time for the current answer, or 0 for any
+	lifted bool          // the limit does not apply
 }
 
-// SetReadDeadline implements [net.Conn].
+// SetReadDeadline implements [net.Conn]. go-ora calls it before each read.
 func (c *connection) SetReadDeadline(t time.Time) error {
-	if earliest := time.Now().Add(time.Duration(c.least.Load())); !t.IsZero() && t.Before(earliest) { //nolint:forbidigo // a socket uses the local clock
-		t = earliest
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.limit = 0
+	if !t.IsZero() {
+		c.limit = max(time.Until(t), time.Duration(c.least.Load()), 1) //nolint:forbidigo // a socket uses the local clock
 	}
-	return c.Conn.SetReadDeadline(t)
+	return c.startLimit()
+}
+
+// lift turns the limit off, or on again. That also affects a read that is under way.
+func (c *connection) lift(off bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lifted = off
+	_ = c.startLimit() // it fails only if the socket is closed
+}
+
+// startLimit sets the deadline. The caller holds mu.
+func (c *connection) startLimit() error {
+	if c.lifted || c.limit == 0 {
+		return c.Conn.SetReadDeadline(time.Time{})
+	}
+	return c.Conn.SetReadDeadline(time.Now().Add(c.limit)) //nolint:forbidigo // a socket uses the local clock
 }
 
 // Read implements [net.Conn].

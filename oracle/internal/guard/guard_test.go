@@ -2,11 +2,13 @@ package guard
 
 import (
 	"context"
+	"database/sql/driver"
 	"net"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 
 // deadlines is a socket that remembers its read deadline.
@@ -38,4 +40,48 @@ func TestReadDeadlineFitsTheHandler(t *testing.T) {
 			t.Errorf("in a handler: %v; the deadline was moved by %v", want, later)
 		}
 	}
+}
+
+// A slow connection answers after an hour. Like go-ora, it allows 30 seconds for that, whatever the context.
+type slow struct {
+	Conn
+	socket *connection
+	server net.Conn
+}
+
+func (s slow) ExecContext(context.Context, string, []driver.NamedValue) (driver.Result, error) {
+	defer time.AfterFunc(time.Hour, func() { _, _ = s.server.Write([]byte{1}) }).Stop()
+	_ = s.socket.SetReadDeadline(time.Now().Add(30 * time.Second))
+	_, err := s.socket.Read(make([]byte, 1))
+	return nil, err
+}
+
+func TestOnlyItsContextEndsDDL(t *testing.T) {
+	const ddl, limit = "ALTER TABLE t ADD a NUMBER", 30 * time.Second
+	bubble.Test(t, func(t *testing.T) {
+		for _, test := range []struct {
+			statement     string
+			timeout, want time.Duration
+		}{
+			{ddl, 2 * time.Hour, time.Hour},
+			{"-- Why.\ncreate index i ON t (a)", 2 * time.Hour, time.Hour},
+			{ddl, time.Minute, time.Minute + limit},
+			{"UPDATE t SET a = 1", 2 * time.Hour, limit},
+			{"ALTER SESSION DISABLE PARALLEL DML", 2 * time.Hour, limit},
+		} {
+			client, server := net.Pipe()
+			socket := &connection{Conn: client}
+			c := &guardedConn{Conn: slow{socket: socket, server: server}, socket: socket, retire: func(error) bool { return false }}
+			if _, err := c.ExecContext(t.Context(), ddl, nil); err != nil { // it must not affect the next statement
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), test.timeout)
+			began := time.Now()
+			_, err := c.ExecContext(ctx, test.statement, nil)
+			cancel()
+			if took := time.Since(began); took != test.want || (err == nil) != (took == time.Hour) {
+				t.Errorf("%q: got %v after %v, want an end after %v", test.statement, err, took, test.want)
+			}
+		}
+	})
 }

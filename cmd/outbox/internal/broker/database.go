@@ -54,12 +54,23 @@ type direct struct {
 	lanes    int
 }
 
+var firstOption = regexp.MustCompile(`^#(prefix|schema|max_backlog|max_payload)=`)
+
+// cutOptions splits a publisher's DSN at the # before its options. MySQL's form and pairs allow a # in the password too.
+func cutOptions(publish string) (dsn, options string) {
+	i := strings.LastIndex(publish, "#")
+	if i < 0 || strings.Contains(publish[i:], "@") {
+		return publish, ""
+	}
+	if strings.Count(database.PairsPassword(publish), "#") == strings.Count(publish, "#") && !firstOption.MatchString(publish[i:]) {
+		return publish, ""
+	}
+	return publish[:i], publish[i+1:]
+}
+
 // openDatabase returns a direct publisher. The query belongs to the driver, so options follow a #.
 func openDatabase(b *brokerURL, dsn string) (_ relay.Publisher, err error) {
-	var query string
-	if i := strings.LastIndex(dsn, "#"); i >= 0 && !strings.Contains(dsn[i:], "@") { // MySQL's form allows a # in the password
-		dsn, query = dsn[:i], dsn[i+1:]
-	}
+	dsn, query := cutOptions(dsn)
 	d := &direct{server: database.Server{DSN: dsn}}
 	d.server.Engine, err = database.EngineOf(dsn)
 	if err != nil {

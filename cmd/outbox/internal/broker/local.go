@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/publish/discard"
 	"github.com/outbox-suite/outbox/publish/file"
 	"github.com/outbox-suite/outbox/relay"
@@ -26,6 +27,9 @@ var fileKind = kind{
 	publisherForm: form{"file:path", `the same, appended to a file that several relays may share;
 accepted when it is on disk`},
 	publisher: func(b *brokerURL, source string) (relay.Publisher, error) {
+		if database.NamesDatabase("file:" + b.rest) {
+			return nil, errors.New("file: appends lines of JSON, but this file is a database: write sqlite: as the scheme, to deliver into its outbox")
+		}
 		if path := strings.TrimPrefix(b.rest, "//"); path != "" {
 			return file.New(path, file.Config{Source: source})
 		}

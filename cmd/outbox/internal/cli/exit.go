@@ -63,7 +63,7 @@ func finish(ctx context.Context, p *Process, name string, err error) int {
 		p.Tell("outbox %s: %v\nRun `outbox %s --help` for its flags and an example.\n", name, text, name)
 		return ExitUsage
 	case errors.As(context.Cause(ctx), &stopped):
-		p.Tell("outbox %s: %v: %v\n", name, stopped, strings.Replace(text, ": "+stopped.Error(), "", 1))
+		p.Tell("outbox %s: %v%s\n", name, stopped, strings.Replace(": "+text, ": "+stopped.Error(), "", 1))
 		return ExitSignal + int(stopped.Signal)
 	default:
 		p.Tell("outbox %s: %v\n", name, text)

@@ -65,8 +65,13 @@ func flagError(err error, fs *flag.FlagSet) error {
 		": parse error", ": "+number,
 		": value out of range", ": the number is too large",
 		"needs an argument: -", "needs an argument: --",
-	).Replace(err.Error()) + meant)
+	).Replace(valueWithLogin.ReplaceAllString(err.Error(), "$1 "+notShown+" $2")) + meant)
 }
+
+// valueWithLogin matches package flag's complaint about a value that may be a DSN.
+var valueWithLogin = regexp.MustCompile(`^(invalid (?:boolean )?value) ".*(?i:@|password|pwd).*" (for (?:flag )?-)`)
+
+const notShown = "(not shown, it may hold a password)"
 
 func isDuration(v flag.Value) bool {
 	getter, ok := v.(flag.Getter)
@@ -80,7 +85,7 @@ func isDuration(v flag.Value) bool {
 // Shown quotes an argument for an error text, unless it may hold a password.
 func Shown(arg string) string {
 	if strings.ContainsAny(arg, "@=/") {
-		return "(not shown, it may hold a password)"
+		return notShown
 	}
 	return fmt.Sprintf("%q", text.Clip(arg, 65))
 }

@@ -5,43 +5,20 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
-	"text/tabwriter"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/internal/helpers/text"
 )
 
 // WriteJSON writes v as an indented JSON document.
-func WriteJSON(w io.Writer, v any) error {
+func WriteJSON(w io.Writer, v any) error { return WriteJSONAt(w, v, "") }
+
+// WriteJSONAt is like [WriteJSON] for a value inside a document. Each line but the first begins with indent.
+func WriteJSONAt(w io.Writer, v any, indent string) error {
 	e := json.NewEncoder(jsonWriter{w})
 	e.SetEscapeHTML(false)
-	e.SetIndent("", "  ")
+	e.SetIndent(indent, "  ")
 	return e.Encode(v)
-}
-
-// Table writes aligned columns; the first row is the heading.
-func Table(w io.Writer, rows [][]string) error {
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, row := range rows {
-		for i, cell := range row {
-			row[i] = Printable(cell)
-		}
-		if _, err := fmt.Fprintln(tw, strings.Join(row, "\t")); err != nil {
-			return err
-		}
-	}
-	return tw.Flush()
-}
-
-// Printable quotes text that could control the terminal.
-func Printable(s string) string {
-	if strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) || !utf8.ValidString(s) || strings.TrimSpace(s) != s {
-		return fmt.Sprintf("%q", s)
-	}
-	return s
 }
 
 // ClipFor returns a function that shortens text only if w is a terminal.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/engines/login"
 	"github.com/outbox-suite/outbox/internal/helpers/secret"
 )
 
@@ -34,14 +35,10 @@ var (
 
 // paths returns the possible paths of f, and the option or variable that names them.
 func (f driverFile) paths(dsn string) (source string, paths []string) {
-	_, query, _ := strings.Cut(dsn, "?")
-	for pair := range strings.SplitSeq(query, "&") {
-		name, value, _ := strings.Cut(pair, "=")
-		name, _ = url.QueryUnescape(name)
-		if strings.EqualFold(name, f.option) {
-			plus, _ := url.PathUnescape(value) // only some drivers read + as a space
-			space, _ := url.QueryUnescape(value)
-			paths = append(paths, plus, space)
+	for _, o := range login.FormOf(dsn).Options(dsn) {
+		if login.Fold(o.Name) == f.option {
+			plus, _ := url.PathUnescape(o.Written) // only some drivers read + as a space
+			paths = append(paths, plus, o.Value)
 		}
 	}
 	if paths == nil {

@@ -28,6 +28,8 @@ func TestDriversFilesHaveLimits(t *testing.T) {
 	}
 	for dsn, options := range map[string]string{
 		"postgres://u@127.0.0.1:1/d?":  "sslrootcert sslcert sslkey passfile servicefile",
+		"host=127.0.0.1 port=1 ":       "sslrootcert passfile",
+		"server=127.0.0.1,1;":          "certificate ServerCertificate",
 		"sqlserver://u:p@127.0.0.1:1?": "certificate ServerCertificate",
 	} {
 		for option := range strings.FieldsSeq(options) {

@@ -3,18 +3,36 @@ package database
 import (
 	"database/sql"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/sqlite"
 )
 
 // IsFileScheme reports whether scheme is an embedded database's own, so that a path follows it.
 func IsFileScheme(scheme string) bool {
 	e, err := EngineNamed(strings.ToLower(scheme))
 	return err == nil && e.File != nil && strings.EqualFold(scheme, e.schemes[0])
+}
+
+// NamesDatabase reports whether a file: URI names an existing database of SQLite.
+func NamesDatabase(uri string) bool {
+	const magic = "SQLite format 3\x00"
+	path, _ := sqlite.File(sqlitePath(uri))
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // a named pipe would block
+		return false
+	}
+	file, err := os.Open(path) //nolint:gosec // the user names it
+	if err != nil {
+		return false
+	}
+	defer func() { _ = file.Close() }()
+	head, _ := io.ReadAll(io.LimitReader(file, int64(len(magic))))
+	return string(head) == magic
 }
 
 // Path returns the file of an embedded database, or "" for a server.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/login"
 	"github.com/outbox-suite/outbox/internal/helpers/secret"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/oracle"
@@ -24,6 +25,7 @@ type Engine struct {
 	Name    string // the dialect's; a further engine may share it with a built-in one
 	schemes []string
 	form    string // DSN syntax, for the help
+	pairs   pairs
 	Dialect func() dialect.Dialect
 	Open    func(dsn string) (*sql.DB, error)
 	// File returns the path of an embedded database, or "" for one in memory. File is nil for a server.
@@ -45,7 +47,7 @@ func (e Engine) OpenUnbounded(dsn string) (*sql.DB, error) {
 var engines = []Engine{
 	{ //nolint:gosec // a form, not a password
 		Name: "postgres", schemes: []string{"postgres", "postgresql"}, form: "postgres://user:password@host:5432/database?option=value",
-		Savepoints: true, Dialect: postgres.New, Open: lowered(bounded(OpenPostgres, postgresFiles, secret.Patience)),
+		pairs: postgresPairs, Savepoints: true, Dialect: postgres.New, Open: lowered(bounded(OpenPostgres, postgresFiles, secret.Patience)),
 	},
 	{
 		Name: "sqlite", schemes: []string{"sqlite", "file"}, form: "sqlite:path/to/file.db", Savepoints: true,
@@ -59,7 +61,7 @@ var engines = []Engine{
 	},
 	{
 		Name: "sqlserver", schemes: []string{"sqlserver"}, form: "sqlserver://user:password@host:1433?database=name&option=value",
-		Dialect: sqlserver.New, Open: lowered(bounded(sqlserver.Open, sqlserverFiles, secret.Patience)),
+		pairs: sqlserverPairs, Dialect: sqlserver.New, Open: lowered(bounded(sqlserver.Open, sqlserverFiles, secret.Patience)),
 	},
 	{ //nolint:gosec // a form, not a password
 		Name: "oracle", schemes: []string{"oracle"}, form: "oracle://user:password@host:1521/service?option=value",
@@ -70,7 +72,7 @@ var engines = []Engine{
 // lowered wraps open to lowercase the DSN's scheme, as the drivers require.
 func lowered(open func(dsn string) (*sql.DB, error)) func(dsn string) (*sql.DB, error) {
 	return func(dsn string) (*sql.DB, error) {
-		if mysqlDriverForm(dsn) {
+		if mysqlDriverForm(dsn) || login.FormOf(dsn) != login.Query {
 			return open(dsn)
 		}
 		scheme, rest, _ := strings.Cut(dsn, ":")
@@ -78,13 +80,19 @@ func lowered(open func(dsn string) (*sql.DB, error)) func(dsn string) (*sql.DB, 
 	}
 }
 
-// mysqlDriverForm reports whether dsn looks like user:password@tcp(host:port)/database.
+// mysqlDriverForm reports whether dsn looks like user:password@tcp(host:port)/database, or like user:password@/database.
 func mysqlDriverForm(dsn string) bool {
 	scheme, rest, _ := strings.Cut(dsn, ":")
-	return !strings.HasPrefix(rest, "//") && !strings.EqualFold(scheme, "sqlite") && mysqlAddress.MatchString(dsn)
+	if strings.HasPrefix(rest, "//") || strings.EqualFold(scheme, "sqlite") || login.FormOf(dsn) != login.Query {
+		return false
+	}
+	return mysqlAddress.MatchString(dsn) || mysqlDefaultAddress.MatchString(dsn) && !strings.EqualFold(scheme, "file")
 }
 
-var mysqlAddress = regexp.MustCompile(`(^|@)(tcp[46]?|unix)\(.*\)/`)
+var (
+	mysqlAddress        = regexp.MustCompile(`(^|@)(tcp[46]?|unix)?\(.*\)/`)
+	mysqlDefaultAddress = regexp.MustCompile(`@(tcp|unix)?/[^/?]*(\?|$)`)
+)
 
 // sqlitePath returns what follows sqlite: or sqlite://. A file: URI stays whole.
 func sqlitePath(dsn string) string {
@@ -123,6 +131,9 @@ func EngineOf(dsn string) (Engine, error) {
 	}
 	if mysqlDriverForm(dsn) {
 		return EngineNamed("mysql")
+	}
+	if login.FormOf(dsn) != login.Query {
+		return engineOfPairs(dsn)
 	}
 	if !found {
 		return Engine{}, cli.Usagef("dsn has no scheme: write a file as sqlite:path/to/file.db, a server as one of\n%s", DSNForms())

@@ -20,6 +20,8 @@ func TestShown(t *testing.T) {
 		"postgres://jo@db/shop?password_file=pw":     "postgres://jo@db/shop?password_file=%2F%2Fpw",
 		"postgres://jo:secret@db/shop":               "",
 		"postgres://jo@db/shop?sslmode=a&password=b": "",
+		"host=db user=jo password=secret":            "",
+		"server=db;uid=jo;pwd=secret":                "",
 		"jo:secret@tcp(db)/shop":                     "",
 	} {
 		e, err := EngineOf(dsn)

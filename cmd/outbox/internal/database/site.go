@@ -17,7 +17,7 @@ type Site struct {
 var (
 	// searchPath matches the first schema in PostgreSQL's search_path, even inside the DSN option "options".
 	searchPath = regexp.MustCompile(`search_path="?([^",& ]+)(.?)`)
-	mysqlSite  = regexp.MustCompile(`(?:^|@)tcp[46]?\(([^()]+)\)(/[^?]*)`)
+	mysqlSite  = regexp.MustCompile(`(?:^|@)(?:tcp[46]?)?\(([^()]+)\)(/[^?]*)`)
 	plainName  = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
 )
 
@@ -27,7 +27,7 @@ func (s Server) Site() Site {
 	if m := mysqlSite.FindStringSubmatch(dsn); m != nil && mysqlDriverForm(dsn) {
 		dsn = "mysql://" + m[1] + m[2]
 	}
-	u, err := url.Parse(dsn)
+	u, err := s.Engine.URL(dsn)
 	switch {
 	case err != nil || u.Host == "":
 		return Site{}

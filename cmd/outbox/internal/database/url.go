@@ -1,7 +1,10 @@
 package database
 
 import (
+	"net"
 	"net/url"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/outbox-suite/outbox/internal/engines/login"
@@ -22,38 +25,45 @@ func (e Engine) Through(dsn, address string) string {
 		dsn, _, _ = login.Cut(dsn, login.DialAddress)
 		return withOption(dsn, login.DialAddress, address)
 	}
-	u, err := url.Parse(dsn)
+	u, err := e.URL(dsn)
 	if err != nil {
 		return dsn // Open refuses it
 	}
 	host := u.Hostname()
 	u.Host = address
-	if !e.further && e.Name == "sqlserver" && verifiesHost(u) {
-		return withOption(u.String(), "hostnameincertificate", host)
+	through := u.String()
+	if login.FormOf(dsn) != login.Query { // the last value counts
+		proxy, port, _ := net.SplitHostPort(address)
+		through = withOption(withOption(dsn, "server", proxy), "port", port)
 	}
-	return u.String()
+	if !e.further && e.Name == "sqlserver" && verifiesHost(dsn) {
+		return withOption(through, "hostnameincertificate", host)
+	}
+	return through
 }
 
-// verifiesHost reports whether SQL Server's driver may compare a certificate with the URL's host.
-func verifiesHost(u *url.URL) bool {
-	return !strings.EqualFold(option(u, "encrypt"), "disable") && option(u, "hostnameincertificate") == "" && option(u, "servercertificate") == ""
+// verifiesHost reports whether SQL Server's driver may compare a certificate with the DSN's host.
+func verifiesHost(dsn string) bool {
+	return !slices.ContainsFunc(login.FormOf(dsn).Options(dsn), func(o login.Option) bool {
+		name := login.Fold(o.Name)
+		return name == "encrypt" && strings.EqualFold(o.Value, "disable") || o.Value != "" && (name == "hostnameincertificate" || name == "servercertificate")
+	})
 }
 
-// withOption appends an option to a URL, or to a DSN in the form of MySQL's driver.
+// withOption appends an option to a DSN of any form.
 func withOption(dsn, name, value string) string {
 	tail := dsn
 	if mysqlDriverForm(dsn) {
-		tail = dsn[strings.LastIndex(dsn, ")/"):] // the password may have a question mark
+		tail = dsn[mysqlHead.FindStringIndex(dsn)[1]:] // the password may have a question mark
 	}
-	separator := "&"
-	switch {
-	case !strings.Contains(tail, "?"):
-		separator = "?"
-	case strings.HasSuffix(tail, "?"), strings.HasSuffix(tail, "&"):
-		separator = ""
+	if login.FormOf(dsn) == login.Query && !strings.Contains(strings.TrimSuffix(tail, "?"), "?") {
+		return strings.TrimSuffix(dsn, "?") + "?" + name + "=" + url.QueryEscape(value)
 	}
-	return dsn + separator + name + "=" + url.QueryEscape(value)
+	return login.Append(dsn, name, value)
 }
+
+// mysqlHead matches a DSN in the form of MySQL's driver, up to the name of its database.
+var mysqlHead = regexp.MustCompile(`(?s)^.*(\)|@|@tcp|@unix)/`)
 
 // option returns the value of a URL's option, whatever the case of its name.
 func option(u *url.URL, name string) string {

@@ -14,16 +14,20 @@ import (
 
 func TestThrough(t *testing.T) {
 	for dsn, want := range map[string]string{
-		"postgres://db/x":                        "postgres://db/x?dial_address=proxy%3A9",
-		"postgres:///x?":                         "postgres:///x?dial_address=proxy%3A9",
-		"postgres://[::1],b/x?sslmode=require":   "postgres://[::1],b/x?sslmode=require&dial_address=proxy%3A9",
-		"mysql://db/x?dial_address=tunnel:1":     "mysql://db/x?dial_address=proxy%3A9",
-		"me:why?@tcp(db)/x":                      "me:why?@tcp(db)/x?dial_address=proxy%3A9",
-		"sqlserver://db/instance":                "sqlserver://proxy:9/instance?hostnameincertificate=db",
-		"sqlserver://db?HostNameInCertificate=a": "sqlserver://proxy:9?HostNameInCertificate=a",
-		"sqlserver://db?servercertificate=a":     "sqlserver://proxy:9?servercertificate=a",
-		"sqlserver://db?encrypt=DISABLE":         "sqlserver://proxy:9?encrypt=DISABLE",
-		"oracle://[::1]/x":                       "oracle://proxy:9/x",
+		"postgres://db/x":                               "postgres://db/x?dial_address=proxy%3A9",
+		"postgres:///x?":                                "postgres:///x?dial_address=proxy%3A9",
+		"postgres://[::1],b/x?sslmode=require":          "postgres://[::1],b/x?sslmode=require&dial_address=proxy%3A9",
+		"mysql://db/x?dial_address=tunnel:1":            "mysql://db/x?dial_address=proxy%3A9",
+		"me:why?@tcp(db)/x":                             "me:why?@tcp(db)/x?dial_address=proxy%3A9",
+		"sqlserver://db/instance":                       "sqlserver://proxy:9/instance?hostnameincertificate=db",
+		"sqlserver://db?HostNameInCertificate=a":        "sqlserver://proxy:9?HostNameInCertificate=a",
+		"sqlserver://db?servercertificate=a":            "sqlserver://proxy:9?servercertificate=a",
+		"sqlserver://db?encrypt=DISABLE":                "sqlserver://proxy:9?encrypt=DISABLE",
+		"me:why?@/x":                                    "me:why?@/x?dial_address=proxy%3A9",
+		"dial_address=tunnel:1 host=db password='a b?'": "host=db password='a b?' dial_address='proxy:9'",
+		`Data Source=tcp:db\a,1;`:                       `Data Source=tcp:db\a,1;server="proxy";port="9";hostnameincertificate="db"`,
+		"odbc:server=db;Encrypt={disable}":              "odbc:server=db;Encrypt={disable};server={proxy};port={9}",
+		"oracle://[::1]/x":                              "oracle://proxy:9/x",
 	} {
 		e, _ := EngineOf(dsn)
 		if got := e.Through(dsn, "proxy:9"); got != want {
@@ -64,10 +68,13 @@ func TestThroughKeepsTheHostName(t *testing.T) {
 
 func TestSiteNamesTheDatabase(t *testing.T) {
 	for dsn, want := range map[string]string{
-		"sqlserver://a@DB:1?database=shop":        "db:1/shop",
-		"sqlserver://a@db/instance?database=shop": "db/instance/shop",
-		"sqlserver://a@db:1":                      "",
-		"oracle://a@db:1/shop":                    "db:1/shop",
+		"sqlserver://a@DB:1?database=shop":               "db:1/shop",
+		"sqlserver://a@db/instance?database=shop":        "db/instance/shop",
+		"sqlserver://a@db:1":                             "",
+		`Server=tcp:DB\instance,1;Initial Catalog=shop`:  "db:1/instance/shop",
+		"odbc:server=db;port=1;database={shop}":          "db:1/shop",
+		"host=DB port=1 password='dbname=x' dbname=shop": "db:1/shop",
+		"oracle://a@db:1/shop":                           "db:1/shop",
 	} {
 		e, _ := EngineOf(dsn)
 		if got := (Server{DSN: dsn, Engine: e}).Site().Server; got != want {

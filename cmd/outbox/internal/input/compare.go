@@ -19,18 +19,16 @@ func correctedJSON(old, data []byte) ([]byte, error) {
 	switch {
 	case media.CheckJSON(old) != nil:
 		return nil, errors.New("it has data, but its payload is not JSON: delete data, and give any new payload as data_base64")
-	case media.CheckJSON(data) != nil:
-		return nil, errors.New("data is not UTF-8: save the file as UTF-8")
 	case sameJSON(old, data):
 		return old, nil
 	case isRounded(old, data):
 		return nil, errors.New("a long number in data seems to be rounded: use jq 1.7 or later, or delete data and give the payload as data_base64")
 	}
-	return merge(compact(old), compact(data), mergeDepth), nil
+	return merge(compact(old), compact(data), listedDepth), nil
 }
 
-// mergeDepth bounds the work of merge. A listing has no deeper data.
-const mergeDepth = 50
+// listedDepth is the deepest nesting of data in a listing. It also bounds the work of merge.
+const listedDepth = 50
 
 // merge returns data, with each value that has not changed spelled as in old. Both are compact. Without this,
 // an integer that jq has turned into 1e+18 could fail at a consumer.

@@ -8,10 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"unicode/utf8"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // A Correction is a listed message that an operator may have changed.
@@ -24,16 +26,29 @@ type Correction struct {
 	fields  map[string]json.RawMessage
 }
 
+// IsListed reports whether a listing repeats this payload as data. It must be JSON that can go into an
+// indented document. Indentation grows with the square of the depth, and parsers refuse deep documents.
+func IsListed(payload []byte) bool {
+	return utf8.Valid(payload) && json.Valid(payload) && statusreport.Nesting(payload) <= listedDepth
+}
+
+// correctionOf checks the fields of a listed message. Null means that a field is absent, except in data.
 func correctionOf(fields map[string]json.RawMessage) (Correction, error) {
 	c := Correction{data: fields["data"], fields: fields}
+	maps.DeleteFunc(fields, func(_ string, value json.RawMessage) bool { return isNull(value) })
 	if !c.decode("id", &c.ID) || c.ID == uuid.Nil {
-		return c, errNoMessage
+		return c, errors.New(noMessage + ": " + noMessageRemedy)
 	}
-	if !c.decode("data_base64", &c.exact) {
-		return c, errors.New("data_base64 is not base64: encode it, as with jq's @base64")
+	var err error
+	if raw, ok := fields["data_base64"]; ok {
+		if c.exact, err = binary(raw); err != nil {
+			return c, err
+		}
+		if isNull(c.data) && !IsListed(c.exact) { // a tool has filled the gap in the listing
+			c.data = nil
+		}
 	}
 	var hash string
-	var err error
 	isText := c.decode("payload_sha256", &hash)
 	c.oldHash, err = hex.DecodeString(hash)
 	if err != nil || !isText {
@@ -48,6 +63,15 @@ func correctionOf(fields map[string]json.RawMessage) (Correction, error) {
 		return c, errors.New("has neither data nor data_base64: give one of them")
 	}
 	return c, nil
+}
+
+// Size returns about how many bytes c holds.
+func (c *Correction) Size() int {
+	n := len(c.exact)
+	for _, value := range c.fields {
+		n += len(value)
+	}
+	return n
 }
 
 // decode decodes a field if it is there, and reports whether that worked.
@@ -94,15 +118,15 @@ func (c *Correction) otherChange(m *outbox.Parked) string {
 			return f.name
 		}
 	}
-	var given, stored map[string]string
+	var stored map[string]string
 	malformed := json.Unmarshal([]byte(m.Headers), &stored) != nil
 	if malformed || c.fields["headers"] == nil {
 		return ""
 	}
-	valid := c.decode("headers", &given)
+	given, err := headers(c.fields["headers"])
 	delete(given, outbox.HeaderEdited)
 	delete(stored, outbox.HeaderEdited)
-	if !valid || !maps.Equal(given, stored) {
+	if err != nil || !maps.Equal(given, stored) {
 		return "headers"
 	}
 	return ""

@@ -1,152 +1,102 @@
 // Package input reads the JSON messages of outbox enqueue, and the listings and payloads of outbox edit.
+// It also decodes the text of a shop file.
+//
+// encoding.go turns bytes into text, stream.go finds the JSON values in it, and syntax.go explains invalid JSON.
+// input.go and parse.go make messages of the values, and listing.go and correction.go make edits.
 package input
 
 import (
-	"bufio"
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"unicode"
+	"iter"
+
+	"github.com/outbox-suite/outbox"
 )
 
-// Position is a place in the input of enqueue.
+// A Message is an object in the input of enqueue.
+type Message struct {
+	outbox.Message
+	At   Position
+	Size int // bytes of JSON
+}
+
+// Position is the place of an object in the input of enqueue. The zero Position is the start.
 type Position struct {
-	unit   string // "line", or "object" where lines do not separate messages
-	Number int    // counted from 1
+	line, lastLine int
+	number         int  // counted from 1
+	counted        bool // lines do not tell the objects apart, so errors give the number
 }
 
 // From describes the range of positions from first to p.
-func (p Position) From(first int) string { return fmt.Sprintf("%ss %d-%d", p.unit, first, p.Number) }
+func (p Position) From(first Position) string {
+	if p.counted {
+		return fmt.Sprintf("objects %d-%d", max(first.number, 1), p.number)
+	}
+	return fmt.Sprintf("lines %d-%d", max(first.line, 1), p.lastLine)
+}
 
 // Wrap adds the position to err.
-func (p Position) Wrap(err error) error { return fmt.Errorf("%s %d: %w", p.unit, p.Number, err) }
-
-// Reader splits JSON text into messages of bounded size.
-type Reader interface {
-	// Next returns the next message's text, valid until the next call, or io.EOF.
-	Next() ([]byte, Position, error)
+func (p Position) Wrap(err error) error {
+	if p.counted {
+		return fmt.Errorf("line %d, object %d: %w", p.line, p.number, err)
+	}
+	return fmt.Errorf("line %d: %w", p.line, err)
 }
 
-// New detects the format from the start of the text: an array, indented objects, or one
-// object per line. It returns io.EOF for blank text.
-func New(in io.Reader, most int) (Reader, error) {
-	r, err := asUTF8(in)
+var errStopped = errors.New("the caller has stopped")
+
+// Messages yields the messages in a stream of JSON objects and arrays of objects, each as soon as it
+// has ended. An object has up to most bytes. An error names its position, and ends the sequence.
+func Messages(in io.Reader, most int) iter.Seq2[Message, error] {
+	return func(yield func(Message, error) bool) {
+		r := messages{stream: newStream(in, most), yield: yield}
+		err := r.values(r.objectOrArray)
+		if err != nil && !errors.Is(err, errStopped) {
+			yield(Message{}, r.position().Wrap(err))
+		}
+	}
+}
+
+type messages struct {
+	*stream
+	last  Position // of the last message
+	array bool     // an array has begun
+	yield func(Message, error) bool
+}
+
+// position returns the position of the object that is being read.
+func (r *messages) position() Position {
+	p := Position{line: r.firstLine(), lastLine: r.line, number: r.last.number + 1}
+	p.counted = r.array || r.last.counted || p.line == r.last.lastLine
+	return p
+}
+
+func (r *messages) objectOrArray() error {
+	if !r.skip('[') {
+		return r.object()
+	}
+	r.array = true
+	return r.items(']', r.object)
+}
+
+func (r *messages) object() error {
+	if c := r.peek(); c != '{' && c != end {
+		return r.unexpected("is not a JSON object", "give only objects or arrays of them, without column names, counts or comments")
+	}
+	text, err := r.value()
 	if err != nil {
-		return nil, err
-	}
-	blank := 0
-	for {
-		c, _, err := r.ReadRune()
-		if err != nil {
-			return nil, Position{"line", blank + 1}.Wrap(err)
-		}
-		if c == '\n' {
-			blank++
-		}
-		if !unicode.IsSpace(c) && c != '\ufeff' {
-			break
-		}
-	}
-	_ = r.UnreadRune()   // cannot fail after ReadRune
-	head, _ := r.Peek(2) // a single byte is refused later
-	if array := head[0] == '['; array || string(head) == "{\n" || string(head) == "{\r" {
-		o := &objects{array: array, most: most, window: io.LimitedReader{R: r}}
-		o.decoder = json.NewDecoder(&o.window)
-		return o, nil
-	}
-	return &lines{r: r, most: most, number: blank}, nil
-}
-
-func tooLong(most int) error {
-	return fmt.Errorf("has more than %d bytes: split the message, send a reference, or raise --max-payload", most)
-}
-
-// lines reads one message per line.
-type lines struct {
-	r      *bufio.Reader
-	most   int
-	number int // the number of the line last read
-	buf    []byte
-}
-
-func (l *lines) Next() ([]byte, Position, error) {
-	for {
-		l.number++
-		line, err := l.read()
-		// Concatenated files have a byte order mark each.
-		line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff")))
-		if err != nil || len(line) > 0 {
-			return line, Position{"line", l.number}, err
-		}
-	}
-}
-
-func (l *lines) read() ([]byte, error) {
-	l.buf = l.buf[:0]
-	for {
-		part, err := l.r.ReadSlice('\n')
-		if len(l.buf)+len(part) > l.most {
-			return nil, tooLong(l.most)
-		}
-		l.buf = append(l.buf, part...)
-		switch {
-		case errors.Is(err, bufio.ErrBufferFull):
-		case errors.Is(err, io.EOF) && len(l.buf) > 0:
-			return l.buf, nil
-		default:
-			return l.buf, err
-		}
-	}
-}
-
-// objects reads the elements of an array, or objects that follow each other.
-type objects struct {
-	decoder *json.Decoder
-	window  io.LimitedReader // bounds what the decoder reads for one message
-	array   bool
-	most    int
-	number  int // the number of the object last read
-}
-
-func (o *objects) Next() ([]byte, Position, error) {
-	o.number++
-	o.window.N = int64(o.most)
-	text, err := o.read()
-	switch {
-	case len(text) > o.most, err != nil && o.window.N == 0:
-		err = tooLong(o.most)
-	case errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, new(*json.SyntaxError)):
-		err = syntax(err)
-	}
-	return text, Position{"object", o.number}, err
-}
-
-// readPastArray returns io.EOF if nothing follows the array, and another error otherwise.
-func (o *objects) readPastArray() error {
-	if _, err := o.decoder.Token(); err != nil {
 		return err
 	}
-	return errors.New("follows the end of the array: give one array, or one object per line")
-}
-
-func (o *objects) read() (text json.RawMessage, err error) {
-	if o.array && o.number == 1 {
-		if _, err := o.decoder.Token(); err != nil { // [
-			return nil, err
-		}
+	m, err := parse(text)
+	if err != nil {
+		return err
 	}
-	if !o.array || o.decoder.More() {
-		err = o.decoder.Decode(&text)
-	} else {
-		_, err = o.decoder.Token() // ]
-		if err == nil {
-			return nil, o.readPastArray()
-		}
+	r.last = r.position()
+	r.last.counted = r.last.counted || r.lineGoesOn()
+	r.endMessage()
+	if !r.yield(Message{m, r.last, len(text)}, nil) {
+		return errStopped
 	}
-	if o.array && errors.Is(err, io.EOF) {
-		err = io.ErrUnexpectedEOF
-	}
-	return text, err
+	return nil
 }

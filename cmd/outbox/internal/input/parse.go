@@ -1,17 +1,15 @@
 package input
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/google/uuid"
 
@@ -21,63 +19,42 @@ import (
 	"github.com/outbox-suite/outbox/internal/helpers/timestamp"
 )
 
-// Parse turns a JSON object into a message. given reports whether it has an id.
-// Names are compared exactly; a name that is unknown or given twice is refused.
-func Parse(line []byte) (m outbox.Message, given bool, err error) {
-	if !utf8.Valid(line) {
-		return m, false, errors.New("is not valid UTF-8: save the input as UTF-8, and give bytes as data_base64")
-	}
-	d := json.NewDecoder(bytes.NewReader(line))
-	if t, err := d.Token(); err != nil || t != json.Delim('{') {
-		return m, false, errors.New("is not a JSON object")
-	}
-	var seen []string
-	for d.More() {
-		t, err := d.Token()
-		if err != nil {
-			return m, false, syntax(err)
+// parse turns a valid JSON object into a message. Names are compared exactly; a name that is unknown or
+// given twice is refused. Exports write null for an empty column, so null means that a field is absent.
+// Only in data is it a value, unless data_base64 has the payload.
+func parse(object []byte) (m outbox.Message, err error) {
+	given := make(map[string]json.RawMessage)
+	for _, f := range parts(object) {
+		name, _ := f.name.(string)
+		switch {
+		case !slices.Contains(fieldNames, name):
+			return m, fmt.Errorf("field %s is unknown: use %s", quoted(name), strings.Join(fieldNames, ", "))
+		case given[name] != nil:
+			return m, fmt.Errorf("field %s is given twice", quoted(name))
 		}
-		name := t.(string) // the decoder only allows strings as names
-		if slices.Contains(seen, name) {
-			return m, false, fmt.Errorf("field %s is given twice", quoted(name))
+		given[name] = f.value
+		if isNull(f.value) {
+			continue
 		}
-		seen = append(seen, name)
-		var raw json.RawMessage
-		if err := d.Decode(&raw); err != nil {
-			return m, false, syntax(err)
-		}
-		if name == "id" {
-			given = true
-		}
-		if err := set(&m, name, raw); err != nil {
-			return m, false, err
+		if err := set(&m, name, f.value); err != nil {
+			return m, err
 		}
 	}
-	if _, err := d.Token(); err != nil {
-		return m, false, syntax(err)
+	for _, twins := range [][2]string{{"data", "data_base64"}, {"expires_in", "expires_at"}} {
+		if !isNull(given[twins[0]]) && !isNull(given[twins[1]]) {
+			return m, fmt.Errorf("has %s and %s: give one of them", twins[0], twins[1])
+		}
 	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return m, false, errors.New("has text after the JSON object: one object per line")
+	if m.Payload == nil {
+		m.Payload = given["data"]
 	}
-	if slices.Contains(seen, "data") && slices.Contains(seen, "data_base64") {
-		return m, false, errors.New("has data and data_base64: give one of them")
-	}
-	if slices.Contains(seen, "expires_in") && slices.Contains(seen, "expires_at") {
-		return m, false, errors.New("has expires_in and expires_at: give one of them")
-	}
-	return m, given, nil
+	return m, nil
 }
 
-// syntax returns an error that describes invalid JSON.
-func syntax(err error) error {
-	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
-		return errors.New("is not valid JSON: it ends too early")
-	}
-	return fmt.Errorf("is not valid JSON: %w", err)
-}
+// isNull reports whether a field is null or absent.
+func isNull(value json.RawMessage) bool { return value == nil || string(value) == "null" }
 
-// fieldNames lists the valid fields, for error messages.
-const fieldNames = "topic, key, type, data, data_base64, id, headers, content_type, available_in, expires_in, expires_at, revision"
+var fieldNames = []string{"topic", "key", "type", "data", "data_base64", "id", "headers", "content_type", "available_in", "expires_in", "expires_at", "revision"}
 
 // set sets a field of the message.
 func set(m *outbox.Message, name string, raw json.RawMessage) error {
@@ -90,9 +67,6 @@ func set(m *outbox.Message, name string, raw json.RawMessage) error {
 	case "content_type":
 		m.ContentType, err = text(name, raw)
 	case "key":
-		if string(raw) == "null" {
-			return nil // no key
-		}
 		m.Key, err = text(name, raw)
 		m.EmptyKey = m.Key == ""
 	case "id":
@@ -110,12 +84,7 @@ func set(m *outbox.Message, name string, raw json.RawMessage) error {
 	case "expires_at":
 		m.Deadline, err = deadline(raw)
 	case "revision":
-		err = json.Unmarshal(raw, &m.Revision)
-		if err != nil || string(raw) == "null" {
-			err = errors.New("revision is not a whole number")
-		}
-	default:
-		err = fmt.Errorf("field %s is unknown: use %s", quoted(name), fieldNames)
+		m.Revision, err = revision(raw)
 	}
 	return err
 }
@@ -124,14 +93,12 @@ func set(m *outbox.Message, name string, raw json.RawMessage) error {
 // them and so merge different keys.
 func text(name string, raw json.RawMessage) (string, error) {
 	var s string
-	err := json.Unmarshal(raw, &s)
-	if err != nil || raw[0] != '"' { // Unmarshal accepts null
-		return "", fmt.Errorf("%s is not a string", name)
+	if err := json.Unmarshal(raw, &s); err != nil {
+		return "", fmt.Errorf("%s is not a string: put it in quotes, or cast its column to text", name)
 	}
-	const replaced = "\ufffd"
-	if strings.Contains(s, replaced) {
-		plain := strings.Count(string(raw), replaced) + strings.Count(strings.ToLower(string(raw)), `\ufffd`)
-		if strings.Count(s, replaced) > plain {
+	if strings.Contains(s, replacement) {
+		plain := strings.Count(string(raw), replacement) + strings.Count(strings.ToLower(string(raw)), `\ufffd`)
+		if strings.Count(s, replacement) > plain {
 			return "", fmt.Errorf("%s has half of a surrogate pair, which is not valid Unicode", name)
 		}
 	}
@@ -158,31 +125,32 @@ func binary(raw json.RawMessage) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := base64.StdEncoding.DecodeString(s)
-	if err != nil {
-		return nil, errors.New("data_base64 is not base64 (standard alphabet, padded)")
+	b, err := base64.StdEncoding.DecodeString(s) // it skips line breaks
+	switch {
+	case err != nil && strings.Contains(s, `\n`):
+		return nil, errors.New("data_base64 is not base64: " + doubledBackslashes)
+	case err != nil:
+		return nil, errors.New("data_base64 is not base64: encode it with the standard alphabet and padding, as jq's @base64 does")
 	}
 	return b, nil // not nil for "", which is an empty payload
 }
 
+// headers decodes an object of strings. It leaves out those that are null.
 func headers(raw json.RawMessage) (map[string]string, error) {
-	errShape := errors.New("headers is not an object of strings")
-	d := json.NewDecoder(bytes.NewReader(raw))
-	if t, err := d.Token(); err != nil || t != json.Delim('{') {
-		return nil, errShape
+	switch raw[0] {
+	case '{':
+	case '"':
+		return nil, errors.New("headers is a string, not an object: cast its column to JSON")
+	default:
+		return nil, errors.New("headers is not an object of strings")
 	}
 	all := make(map[string]string)
-	for d.More() {
-		t, err := d.Token()
-		if err != nil {
-			return nil, errShape
+	for _, h := range parts(raw) {
+		if isNull(h.value) {
+			continue
 		}
-		name := t.(string) // the decoder only allows strings as names
-		var value json.RawMessage
-		if err := d.Decode(&value); err != nil {
-			return nil, errShape
-		}
-		s, err := text("header "+quoted(name), value)
+		name, _ := h.name.(string)
+		s, err := text("header "+quoted(name), h.value)
 		if err != nil {
 			return nil, err
 		}
@@ -192,6 +160,16 @@ func headers(raw json.RawMessage) (map[string]string, error) {
 		all[name] = s
 	}
 	return all, nil
+}
+
+// revision parses a whole number. Decimal columns, and data frames with gaps, write 3 as 3.0.
+func revision(raw json.RawMessage) (int64, error) {
+	whole, fraction, _ := strings.Cut(string(raw), ".")
+	n, err := strconv.ParseInt(whole, 10, 64)
+	if err != nil || strings.Trim(fraction, "0") != "" {
+		return 0, errors.New("revision is not a whole number")
+	}
+	return n, nil
 }
 
 func fromNow(raw json.RawMessage) (time.Time, error) {
@@ -230,7 +208,7 @@ func duration(name string, raw json.RawMessage) (time.Duration, error) {
 		return d, nil
 	}
 	err := json.Unmarshal(raw, &seconds)
-	if err != nil || string(raw) == "null" || seconds < 0 {
+	if err != nil || seconds < 0 {
 		return 0, errShape
 	}
 	if seconds > math.MaxInt64/float64(time.Second)-1 {

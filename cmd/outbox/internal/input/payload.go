@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
-	"io"
 	"strings"
 	"unicode/utf8"
 
@@ -35,19 +34,13 @@ func Lists(file, hash []byte) bool {
 	return strings.Contains(text, `"payload_sha256"`) && strings.Contains(text, hex.EncodeToString(hash))
 }
 
-const byteOrderMark = "\ufeff"
-
 // plainText returns the file as UTF-8 without a byte order mark, or unchanged if it cannot.
 func plainText(file []byte) []byte {
-	r, err := asUTF8(bytes.NewReader(file))
+	text, err := Text(file)
 	if err != nil {
 		return file
 	}
-	text, err := io.ReadAll(r)
-	if err != nil {
-		return file
-	}
-	return bytes.TrimPrefix(text, []byte(byteOrderMark))
+	return text
 }
 
 // isPlain reports whether text is UTF-8 without a byte order mark. A zero byte is a sign of UTF-16.

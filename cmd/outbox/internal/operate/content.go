@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/operators/statusreport"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
 )
 
 // content is a message's content in the JSON output of find, parked and show.
@@ -44,16 +44,10 @@ func contentOf(c outbox.Content) content {
 	if c.Payload != nil {
 		out.PayloadSHA256 = fmt.Sprintf("%x", sha256.Sum256(c.Payload))
 	}
-	if readableJSON(c.Payload) {
+	if input.IsListed(c.Payload) {
 		out.Data = c.Payload
 	}
 	return out
-}
-
-// readableJSON reports whether b is JSON that can go into an indented document.
-// Indentation grows with the square of the depth, and parsers refuse deep documents.
-func readableJSON(b []byte) bool {
-	return utf8.Valid(b) && json.Valid(b) && statusreport.Nesting(b) <= 50
 }
 
 // erasedText is printed instead of the content of an erased message.

@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // Edit is the command outbox edit.
@@ -140,29 +141,48 @@ const mostChanges = 20
 
 func (c *corrections) edits(ctx context.Context, listing *input.Listing) iter.Seq2[outbox.Edit, error] {
 	return func(yield func(outbox.Edit, error) bool) {
-		for message, err := range listing.All() {
-			var e outbox.Edit
-			changed := false
+		for step, err := range selection.Steps(listing.All(), func(m input.Correction) int { return m.Size() }) {
+			more := false
 			if err == nil {
-				e, changed, err = c.editOf(ctx, &message)
+				more, err = c.yieldEdits(ctx, step, yield)
 			}
 			if err != nil {
-				yield(e, fmt.Errorf("%w\nnothing is changed", err))
-				return
+				yield(outbox.Edit{}, fmt.Errorf("%w\nnothing is changed", err))
 			}
-			if changed && !yield(e, nil) {
+			if !more {
 				return
 			}
 		}
 	}
 }
 
-// editOf returns the edit that a listed message asks for, and reports whether it asks for one.
-func (c *corrections) editOf(ctx context.Context, message *input.Correction) (outbox.Edit, bool, error) {
-	stored, err := toEdit(ctx, c.o, message.ID)
+// yieldEdits yields the edits that some listed messages ask for, and reports whether yield wants more.
+func (c *corrections) yieldEdits(ctx context.Context, step []input.Correction, yield func(outbox.Edit, error) bool) (bool, error) {
+	batches, err := selection.SplitByStored(ctx, sourceOf(c.o), step, func(m input.Correction) [16]byte { return m.ID })
 	if err != nil {
-		return outbox.Edit{}, false, err
+		return false, readError(c.o, err)
 	}
+	for _, batch := range batches {
+		ids := make([][16]byte, len(batch))
+		for i := range batch {
+			ids[i] = batch[i].ID
+		}
+		stored, err := toEdit(ctx, c.o, ids...)
+		if err != nil {
+			return false, err
+		}
+		for i := range batch {
+			e, changed, err := c.editOf(&batch[i], stored[ids[i]])
+			if err != nil || changed && !yield(e, nil) {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}
+
+// editOf returns the edit that a listed message asks for, and reports whether it asks for one.
+func (c *corrections) editOf(message *input.Correction, stored *outbox.Parked) (outbox.Edit, bool, error) {
 	e, changed, err := message.Edit(stored)
 	switch {
 	case err != nil:

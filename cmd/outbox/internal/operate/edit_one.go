@@ -13,14 +13,15 @@ import (
 	"os"
 	"strings"
 
-	"github.com/google/uuid"
-
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/helpers/media"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // editHelp is the part of requeue's help that explains --payload-file.
@@ -126,10 +127,11 @@ func (e *editFlags) read(ctx context.Context, stdin io.Reader, most int) ([]byte
 
 func (r *editRequest) edit(ctx context.Context, p *cli.Process, o *database.Opened, file []byte) error {
 	id := r.filter.IDs[0]
-	old, err := toEdit(ctx, o, id)
+	stored, err := toEdit(ctx, o, id)
 	if err != nil {
 		return err
 	}
+	old := stored[id]
 	tellOthersIf(ctx, p, o, old == nil)
 	old = cmp.Or(old, new(outbox.Parked)) // the selection will say where the message is
 	payload, err := input.Payload(file, old.ContentType, old.Payload)
@@ -176,18 +178,27 @@ func (r *editRequest) edit(ctx context.Context, p *cli.Process, o *database.Open
 	return err
 }
 
-// toEdit returns the parked message that an edit of the id would change, or nil.
-func toEdit(ctx context.Context, o *database.Opened, id uuid.UUID) (*outbox.Parked, error) {
-	for _, states := range [][]string{{outbox.Dead}, nil} {
-		list, err := o.Parked(ctx, outbox.Filter{IDs: []uuid.UUID{id}, States: states}, 0, 1)
-		if err != nil {
-			return nil, err
-		}
-		if len(list) > 0 {
-			return &list[0], nil
-		}
+// toEdit returns the parked message that an edit of each id would change, if there is one.
+func toEdit(ctx context.Context, o *database.Opened, ids ...[16]byte) (map[[16]byte]*outbox.Parked, error) {
+	rows, err := sourceOf(o).ToEdit(ctx, ids)
+	if err != nil {
+		return nil, readError(o, err)
 	}
-	return nil, nil
+	first := make(map[[16]byte]*outbox.Parked, len(rows))
+	for id, list := range rows {
+		frozen.DecodeParked(list[0])
+		first[id] = list[0]
+	}
+	return first, nil
+}
+
+func sourceOf(o *database.Opened) *selection.Source {
+	return selection.New(engine.Of(o.Outbox), o.DB(), o.Tables().Lanes)
+}
+
+// readError returns an error of [sourceOf] as the outbox would.
+func readError(o *database.Opened, err error) error {
+	return &outbox.Error{Op: outbox.ActionEdit, Engine: o.Dialect().Name(), Class: o.Dialect().Classify(err), Err: err}
 }
 
 // apply makes the edit, unless this is a dry run.

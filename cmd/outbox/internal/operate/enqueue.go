@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/operators/spool"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
@@ -28,16 +29,15 @@ var Enqueue = cli.Command{
 	Keywords: "send produce producer publish delay delayed schedule scheduled",
 	Args:     " < messages.ndjson",
 	Help: `
-Reads JSON objects, one per line or as an array, in UTF-8 or UTF-16, and writes them
-as messages: all in one transaction, or --tx-size in each. An error names the refused
-line or object, and its transaction is rolled back. Use --tx-size with a slow input,
-which would keep one transaction open and on SQLite block other writers. An object has
-these fields:
+Reads JSON objects or arrays of them, in any layout, and writes them as messages: all
+in one transaction, or --tx-size in each. An error names the refused line, and its
+transaction is rolled back. Use --tx-size with a slow input, which would keep one
+transaction open and on SQLite block other writers. The input is UTF-8, or UTF-16 with
+a byte order mark. An object has these fields:
 
   topic         where it goes; required
   type          what happened; required
-  key           messages with the same key stay in order; absent or null means
-                no key, but "" is a key
+  key           messages with the same key stay in order; "" is a key too
   data          the payload, any JSON, kept byte for byte as in the input
   data_base64   the payload, any bytes; omit both for no payload
   id            a UUID, for deduplication by consumers; default: a new one
@@ -48,8 +48,10 @@ these fields:
   expires_at    the same as a timestamp: "2026-01-31T15:04:05Z"
   revision      the version of the aggregate, a whole number
 
-Unknown and repeated fields are refused. The TTL of expires_in starts when the line is
-read, by the local clock. "data_base64": "" is an empty payload.`,
+A field or header that is null counts as absent, but "data": null is the payload null
+unless data_base64 has one. "data_base64": "" is an empty payload. Unknown and repeated
+fields are refused. The TTL of expires_in starts when the object is read, by the local
+clock.`,
 	Examples: `
   echo '{"topic":"orders","key":"42","type":"order.placed","data":{"sum":7}}' |
     outbox enqueue --dsn sqlite:orders.db
@@ -95,9 +97,16 @@ type enqueuer struct {
 	tx           *sql.Tx
 	enqueued     int // the number of committed messages
 	transactions int
-	last         input.Position // the position of the last committed message
-	open         int            // messages in the open transaction
-	ids          []uuid.UUID
+	last         input.Position           // the position of the last committed message
+	first        input.Position           // the position of the open transaction's first message
+	open         int                      // messages in the open transaction
+	ids          *spool.Spool[numberedID] // of the open transaction, for --print-ids
+}
+
+// A numberedID is the id of a transaction's Nth message.
+type numberedID struct {
+	N  int
+	ID uuid.UUID
 }
 
 func (e *enqueuer) run(ctx context.Context, p *cli.Process) error {
@@ -115,6 +124,9 @@ func (e *enqueuer) run(ctx context.Context, p *cli.Process) error {
 		return fmt.Errorf("the outbox %q holds the incoming messages of the consumer %s: give the producer another --prefix",
 			e.out.Tables().Prefix, cli.Printable(c.Name))
 	}
+
+	e.ids = spool.New(func(a, b numberedID) int { return cmp.Compare(a.N, b.N) })
+	defer e.ids.Close() //nolint:errcheck // it only removes a temporary file
 
 	chunks := make(chan chunk) // parse and write concurrently
 	reading, stop := context.WithCancel(ctx)
@@ -143,7 +155,7 @@ func (e *enqueuer) kept() string {
 	if e.transactions == 0 {
 		return "nothing was enqueued"
 	}
-	return fmt.Sprintf("%s are committed (%s), nothing after them", e.last.From(1), cli.Messages(e.enqueued))
+	return fmt.Sprintf("%s are committed (%s), nothing after them", e.last.From(input.Position{}), cli.Messages(e.enqueued))
 }
 
 // read parses the input into chunks of up to most messages, until the input or ctx ends.
@@ -162,36 +174,16 @@ func (e *enqueuer) read(ctx context.Context, in io.Reader, most int, chunks chan
 		c, size = chunk{last: c.last}, 0
 		return true
 	}
-	source, err := input.New(in, 2*payload+128<<10)
-	if err != nil {
-		c.err = err
-		if !errors.Is(err, io.EOF) {
-			send(false)
-		}
-		return
-	}
-	for {
-		line, at, err := source.Next()
-		if errors.Is(err, io.EOF) {
-			if inTx > 0 {
-				send(true)
-			}
-			return
-		}
-		var m outbox.Message
-		var given bool
-		if err == nil {
-			m, given, err = input.Parse(line)
-		}
+	for m, err := range input.Messages(in, 2*payload+128<<10) {
 		if err != nil {
-			c = chunk{err: at.Wrap(err)}
+			c = chunk{err: err}
 			send(false)
 			return
 		}
-		c.messages = append(c.messages, m)
-		c.at, c.last = append(c.at, at), at
-		c.given = c.given || given
-		size += len(line)
+		c.messages = append(c.messages, m.Message)
+		c.at, c.last = append(c.at, m.At), m.At
+		c.given = c.given || m.ID != uuid.Nil
+		size += m.Size
 		inTx++
 		end := inTx == e.txSize
 		if end {
@@ -204,6 +196,9 @@ func (e *enqueuer) read(ctx context.Context, in io.Reader, most int, chunks chan
 		if ok := send(end); !ok {
 			return
 		}
+	}
+	if inTx > 0 {
+		send(true)
 	}
 }
 
@@ -250,7 +245,7 @@ func (e *enqueuer) insert(ctx context.Context, c chunk) error {
 		if err != nil {
 			return fmt.Errorf("begin: %w", err)
 		}
-		e.tx = tx
+		e.tx, e.first = tx, c.at[0]
 	}
 	if c.given && e.out.Engine.Savepoints {
 		if _, err := e.tx.ExecContext(ctx, "SAVEPOINT before_chunk"); err != nil {
@@ -264,10 +259,10 @@ func (e *enqueuer) insert(ctx context.Context, c chunk) error {
 	if err != nil {
 		return named(c, err)
 	}
-	e.open += len(c.messages)
-	if e.printIDs {
-		e.ids = append(e.ids, ids...)
+	for i := 0; i < len(ids) && e.printIDs; i++ {
+		e.ids.Add(numberedID{e.open + i, ids[i]})
 	}
+	e.open += len(c.messages)
 	return nil
 }
 
@@ -281,7 +276,7 @@ func named(c chunk, err error) error {
 		wrong.Index = 0                             // the position replaces the index
 		return line.Wrap(errors.New(wrong.Error())) // bad input is not a usage error
 	}
-	return fmt.Errorf("%s: %w", c.last.From(c.at[0].Number), err)
+	return fmt.Errorf("%s: %w", c.last.From(c.at[0]), err)
 }
 
 // duplicate finds the line with the duplicate id by writing the chunk again, one message at a
@@ -316,21 +311,24 @@ func (e *enqueuer) commit(p *cli.Process, last input.Position) error {
 	e.tx = nil
 	if err != nil {
 		if e.out.Dialect().Classify(err) == dialect.OutcomeUnknown {
-			return fmt.Errorf("commit of %s: it is not known whether it took effect: %w", last.From(e.last.Number+1), err)
+			return fmt.Errorf("commit of %s: it is not known whether it took effect: %w", last.From(e.first), err)
 		}
-		return fmt.Errorf("commit of %s: %w", last.From(e.last.Number+1), err)
+		return fmt.Errorf("commit of %s: %w", last.From(e.first), err)
 	}
 	e.enqueued += e.open
 	e.open = 0
 	e.transactions++
 	e.last = last
-	if len(e.ids) == 0 {
+	if !e.printIDs {
 		return nil
 	}
+	defer e.ids.Close() //nolint:errcheck // it only removes a temporary file
 	w := bufio.NewWriter(p.Stdout)
-	for _, id := range e.ids {
-		_, _ = w.WriteString(id.String() + "\n") // Flush returns the error
+	for id, err := range e.ids.All() {
+		if err != nil {
+			return err
+		}
+		_, _ = w.WriteString(id.ID.String() + "\n") // Flush returns the error
 	}
-	e.ids = e.ids[:0]
 	return w.Flush()
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -76,65 +77,109 @@ func absentRow(a statusreport.Absence, payload bool) []string {
 	return row
 }
 
-// nameOutcomes sets the Outcome of the done messages.
-func nameOutcomes(ctx context.Context, o *database.Opened, found []foundMessage) {
-	if len(found) == 0 {
-		return
-	}
-	outcomes := statusreport.ReadOutcomes(ctx, o.Outbox)
-	for i := range found {
-		if m := &found[i]; m.State == outbox.Published || m.State == outbox.Discarded || m.State == outbox.Expired {
-			m.Outcome = outcomes.Word(ctx, m.id, &m.standing)
+// nameOutcomes sets the Outcome of each done message.
+func nameOutcomes(ctx context.Context, outcomes func() statusreport.Outcomes, list []foundMessage) {
+	var done []statusreport.Found
+	var names []*string
+	for i := range list {
+		if m := &list[i]; m.State == outbox.Published || m.State == outbox.Discarded || m.State == outbox.Expired {
+			done, names = append(done, statusreport.Found{ID: m.id, Standing: m.standing}), append(names, &m.Outcome)
 		}
 	}
+	if len(done) > 0 {
+		for i, word := range outcomes().Words(ctx, done) {
+			*names[i] = word
+		}
+	}
+}
+
+// outcomesOf returns a function that reads the outcomes of o when they are first needed.
+func outcomesOf(ctx context.Context, o *database.Opened) func() statusreport.Outcomes {
+	return sync.OnceValue(func() statusreport.Outcomes { return statusreport.ReadOutcomes(ctx, o.Outbox) })
 }
 
 // stateText returns the state for people.
 func (m *foundMessage) stateText() string { return cmp.Or(m.Outcome, m.State) }
 
-// foundRows returns the rows of a [listJob].
-func foundRows(p *cli.Process, found []foundMessage, payload bool) (rows [][]string) {
-	short := cli.ClipFor(p.Stdout)
-	for _, m := range found {
-		reason := cmp.Or(m.reasonText(), "-")
-		if m.EarlierFailure != "" {
-			reason = "(earlier failure) " + m.EarlierFailure
+// A [listJob] names the outcomes of so many messages at once, or of so many bytes of payloads.
+const namedMessages, namedBytes = 200, 1 << 20
+
+// fill adds the messages that walk finds to the list of a [listJob].
+func fill(ctx context.Context, p *cli.Process, o *database.Opened, l *scope.List, payload bool, walk func(add func(foundMessage) error) error) error {
+	outcomes, short := outcomesOf(ctx, o), cli.ClipFor(p.Stdout)
+	var held []foundMessage
+	var bytes int
+	flush := func() (err error) {
+		nameOutcomes(ctx, outcomes, held)
+		for i := 0; i < len(held) && err == nil; i++ {
+			err = l.Add(ctx, &held[i], func() []string { return held[i].row(short, payload) })
 		}
-		row := []string{
-			m.ID, m.stateText(), cli.Age(m.standing.Since), cli.Age(m.standing.Age),
-			short(keyText(m.standing.Key), 40), short(m.Topic, 40), short(m.Type, 40),
-			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn, m.Loss), timeText(m.CreatedAt), timeText(m.ChangedAt),
-			short(reason, 80), short(m.headerText(), 80),
-		}
-		if payload {
-			row = append(row, short(m.payloadText(), 80))
-		}
-		rows = append(rows, row)
+		held, bytes = nil, 0
+		return err
 	}
-	return rows
+	err := walk(func(m foundMessage) error {
+		held, bytes = append(held, m), bytes+len(m.DataBase64)
+		if len(held) < namedMessages && bytes < namedBytes {
+			return nil
+		}
+		return flush()
+	})
+	if err != nil {
+		return err
+	}
+	return flush()
 }
 
-// lookUp returns the states of messages as [statusreport.Follow] does, each with its content.
-func lookUp(ctx context.Context, o *database.Opened, payload bool, ids ...uuid.UUID) ([]foundMessage, error) {
-	places, err := statusreport.Follow(ctx, o.Outbox, ids...)
+// row returns the message's row in a [listJob].
+func (m *foundMessage) row(short func(string, int) string, payload bool) []string {
+	reason := cmp.Or(m.reasonText(), "-")
+	if m.EarlierFailure != "" {
+		reason = "(earlier failure) " + m.EarlierFailure
+	}
+	row := []string{
+		m.ID, m.stateText(), cli.Age(m.standing.Since), cli.Age(m.standing.Age),
+		short(keyText(m.standing.Key), 40), short(m.Topic, 40), short(m.Type, 40),
+		fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn, m.Loss), timeText(m.CreatedAt), timeText(m.ChangedAt),
+		short(reason, 80), short(m.headerText(), 80),
+	}
+	if payload {
+		row = append(row, short(m.payloadText(), 80))
+	}
+	return row
+}
+
+// lookUp returns the states of a message as [statusreport.Follow] does, each with its content.
+func lookUp(ctx context.Context, o *database.Opened, payload bool, id uuid.UUID) (found []foundMessage, _ error) {
+	places, err := statusreport.Follow(ctx, o.Outbox, id)
 	if err != nil {
 		return nil, err
 	}
-	found := []foundMessage{}
+	err = withContent(ctx, o, payload, places, func(m foundMessage) error {
+		found = append(found, m)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return found, nil
+}
+
+// withContent passes each state to visit with its message's content, unless the message was deleted meanwhile.
+func withContent(ctx context.Context, o *database.Opened, payload bool, places []statusreport.Found, visit func(foundMessage) error) (err error) {
 	var c outbox.Content
-	var kept bool // false if it was deleted meanwhile
+	var kept bool
 	for i, m := range places {
 		if i == 0 || m.ID != places[i-1].ID {
 			c, kept, err = o.Content(ctx, m.ID, payload)
-			if err != nil {
-				return nil, err
-			}
 		}
-		if kept {
-			found = append(found, foundOf(m.ID, m.Standing, contentOf(c)))
+		if err == nil && kept {
+			err = visit(foundOf(m.ID, m.Standing, contentOf(c)))
+		}
+		if err != nil {
+			return err
 		}
 	}
-	return found, nil
+	return nil
 }
 
 func foundOf(id uuid.UUID, m outbox.Standing, c content) foundMessage {

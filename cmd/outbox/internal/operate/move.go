@@ -6,7 +6,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -263,7 +262,7 @@ func placeName(e database.Engine, path string, t database.Target) string {
 	name := e.Name
 	if path != "" {
 		name += " " + filepath.Base(path)
-	} else if u, err := url.Parse(t.DSN); err == nil && u.Host != "" && !strings.Contains(u.RawQuery+u.Fragment, "@") && !notInName.MatchString(u.Host+e.DatabasePath(u)) {
+	} else if u, err := e.URL(t.DSN); err == nil && u.Host != "" && !strings.Contains(u.RawQuery+u.Fragment, "@") && !notInName.MatchString(u.Host+e.DatabasePath(u)) {
 		// If an @ follows the host, the host and path could be parts of a password.
 		name += " " + u.Host + e.DatabasePath(u)
 	}

@@ -70,8 +70,8 @@ It takes the filters of discard. Ready messages are not parked, so --state any a
 				List:   []string{"POS", "ID", "STATE", "KEY", "TOPIC", "TYPE", "ATTEMPTS", "DUE IN", "PARKED AT", "REASON"},
 				AsJSON: *asJSON, End: scope.IfNoRows("nothing is parked that matches" + headerHint(f.Filter)),
 				Long: len(f.Headers) > 0,
-				Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
-					return parked(ctx, p, o, f.Filter, *after, *limit, *payload)
+				Fill: func(ctx context.Context, p *cli.Process, o *database.Opened, l *scope.List) (scope.Reply, error) {
+					return parked(ctx, p, o, l, f.Filter, *after, *limit, *payload)
 				},
 			}
 			if *after != 0 {
@@ -88,7 +88,7 @@ func withoutReady(states []string) []string {
 	return slices.DeleteFunc(slices.Clone(states), func(s string) bool { return s == outbox.Ready })
 }
 
-// maxListed bounds what one page keeps in memory.
+// maxListed bounds a page of parked messages or of the audit.
 const maxListed = 10_000
 
 type parkedMessage struct {
@@ -111,43 +111,37 @@ type parkedMessage struct {
 	content
 }
 
-func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Filter, after int64, limit int, payload bool) (scope.Reply, error) {
+func parked(ctx context.Context, p *cli.Process, o *database.Opened, l *scope.List, f outbox.Filter, after int64, limit int, payload bool) (r scope.Reply, _ error) {
 	namesReady := slices.Contains(f.States, outbox.Ready)
 	f.States = withoutReady(f.States)
-	list, err := o.Parked(ctx, f, after, limit+1) // an extra row reveals a next page
-	if err != nil {
-		return scope.Reply{}, err
-	}
-	tellOthersIf(ctx, p, o, len(list) == 0)
+	var last int64
 	var next *int64
-	if len(list) > limit {
-		list = list[:limit]
-		next = &list[limit-1].Pos
+	short := cli.ClipFor(p.Stdout)
+	err := o.WalkParked(ctx, f, after, limit+1, func(m outbox.Parked) error {
+		if l.Len() == limit { // the extra row reveals a next page
+			next = &last
+			return nil
+		}
+		last = m.Pos
+		entry := forJSON(&m, payload)
+		return l.Add(ctx, &entry, func() []string { return parkedRow(&m, entry.Headers, short) })
+	})
+	if err != nil {
+		return r, err
 	}
-	messages := forJSON(list, payload)
-	result := map[string]any{"messages": messages, "next_after": next}
+	tellOthersIf(ctx, p, o, l.Len() == 0)
+	l.Fields["next_after"] = next
 	if namesReady {
-		result["notes"] = tell(p, o, []string{readyNote})
+		l.Fields["notes"] = tell(p, o, []string{readyNote})
 	}
-	r := scope.Reply{JSON: result}
-	if o.Name != "" && len(list) > 0 { // the counts rank the outbox within its shop
+	if o.Name != "" && l.Len() > 0 { // the counts rank the outbox within its shop
 		r.Condition.Stats, err = o.Stats(ctx)
 		if err != nil {
-			return scope.Reply{}, err
+			return r, err
 		}
-	}
-	short := cli.ClipFor(p.Stdout)
-	for i, m := range list {
-		if m.Loss {
-			m.Reason = lossText(messages[i].Headers)
-		}
-		r.Rows = append(r.Rows, []string{
-			fmt.Sprint(m.Pos), uuid.UUID(m.ID).String(), m.State, short(keyText(m.Key), 40), short(m.Topic, 40), short(m.Type, 40),
-			fmt.Sprint(m.Attempts), dueText(m.DueIn, m.Loss), m.ParkedAt.UTC().Format(time.RFC3339), short(m.Reason, 80),
-		})
 	}
 	// A listing with payloads is often for an edit, which would miss the ready messages.
-	mayMislead := payload || len(list) == 0 && !f.IsEmpty()
+	mayMislead := payload || l.Len() == 0 && !f.IsEmpty()
 	if mayMislead && after == 0 && len(f.States) == 0 {
 		tellReady(ctx, p, o, f)
 	}
@@ -155,6 +149,17 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 		r.Text = fmt.Sprintf("\nMore: the same with %s--after %d\n", o.Selector(), *next)
 	}
 	return r, nil
+}
+
+func parkedRow(m *outbox.Parked, headers map[string]string, short func(string, int) string) []string {
+	reason := m.Reason
+	if m.Loss {
+		reason = lossText(headers)
+	}
+	return []string{
+		fmt.Sprint(m.Pos), uuid.UUID(m.ID).String(), m.State, short(keyText(m.Key), 40), short(m.Topic, 40), short(m.Type, 40),
+		fmt.Sprint(m.Attempts), dueText(m.DueIn, m.Loss), m.ParkedAt.UTC().Format(time.RFC3339), short(reason, 80),
+	}
 }
 
 // tellReady prints a hint if ready messages match f. It ignores errors, and gives up after a moment.
@@ -210,18 +215,14 @@ func secondsJSON(in sql.Null[time.Duration]) *float64 {
 	return new(in.V.Seconds())
 }
 
-func forJSON(list []outbox.Parked, payload bool) []parkedMessage {
-	all := make([]parkedMessage, len(list))
-	for i, m := range list {
-		c := outbox.Content{ContentType: m.ContentType, Headers: m.Headers, Size: int64(len(m.Payload))}
-		if payload {
-			c.Payload = m.Payload
-		}
-		all[i] = parkedMessage{
-			Pos: m.Pos, ID: uuid.UUID(m.ID).String(), State: m.State, Topic: m.Topic, Type: m.Type, Lane: m.Lane, Seq: m.Seq,
-			Revision: m.Revision, Attempts: m.Attempts, Blocking: m.Blocking, CreatedAt: m.CreatedAt, ParkedAt: m.ParkedAt, Reason: m.Reason,
-			Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), Loss: m.Loss, content: contentOf(c),
-		}
+func forJSON(m *outbox.Parked, payload bool) parkedMessage {
+	c := outbox.Content{ContentType: m.ContentType, Headers: m.Headers, Size: int64(len(m.Payload))}
+	if payload {
+		c.Payload = m.Payload
 	}
-	return all
+	return parkedMessage{
+		Pos: m.Pos, ID: uuid.UUID(m.ID).String(), State: m.State, Topic: m.Topic, Type: m.Type, Lane: m.Lane, Seq: m.Seq,
+		Revision: m.Revision, Attempts: m.Attempts, Blocking: m.Blocking, CreatedAt: m.CreatedAt, ParkedAt: m.ParkedAt, Reason: m.Reason,
+		Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), Loss: m.Loss, content: contentOf(c),
+	}
 }

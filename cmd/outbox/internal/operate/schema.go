@@ -156,7 +156,7 @@ func stepsScript(steps []dialect.Step, tool string) string {
 			title = "behind " + title
 		}
 		if tool == "liquibase" {
-			fmt.Fprintf(&script, "--changeset outbox:%s\n", strings.ReplaceAll(title, " ", "-"))
+			fmt.Fprintf(&script, "-- changeset outbox:%s\n", strings.ReplaceAll(title, " ", "-"))
 		}
 		fmt.Fprintf(&script, "-- %s: %s\n\n%s\n", title, s.Name, s.SQL)
 	}

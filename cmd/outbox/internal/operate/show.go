@@ -59,7 +59,7 @@ func showJob(id uuid.UUID, payload, raw, asJSON bool) scope.Job {
 			return scope.Reply{}, err
 		}
 		found = slices.CompactFunc(found, func(a, b foundMessage) bool { return a.id == b.id }) // the latest state of each
-		nameOutcomes(ctx, o, found)
+		nameOutcomes(ctx, outcomesOf(ctx, o), found)
 		r := scope.Reply{JSON: found[0], Weight: 1}
 		if raw {
 			return r, nil

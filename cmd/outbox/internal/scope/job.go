@@ -19,7 +19,9 @@ import (
 // Job is what a command does with an outbox. [Scope.Run] applies it to one outbox or to a shop.
 type Job struct {
 	// Do may return a reply together with an error. In a shop, calls are concurrent.
-	Do    func(ctx context.Context, p *cli.Process, o *database.Opened) (Reply, error)
+	Do func(ctx context.Context, p *cli.Process, o *database.Opened) (Reply, error)
+	// Fill takes the place of Do in a job that lists any number of messages. Its JSON is that of the list.
+	Fill  func(ctx context.Context, p *cli.Process, o *database.Opened, l *List) (Reply, error)
 	Needs need
 	// Admit, if set, may refuse an outbox before its database is touched.
 	Admit func(database.Engine, database.Target) error
@@ -50,8 +52,8 @@ const (
 // Reply is the result of a job for one outbox.
 type Reply struct {
 	JSON any
-	Rows [][]string
-	Text string // printed after the rows
+	Rows [][]string // printed after the rows of a [List]
+	Text string     // printed after the rows
 	// Then, if set, returns the reply that replaces this one. It runs when Job.Do has returned for all outboxes,
 	// without a timeout. An error of Job.Do comes without it.
 	Then func() (Reply, error)
@@ -61,7 +63,12 @@ type Reply struct {
 	Cells     []string // the values for Job.Columns; default: Text
 	Weight    int      // outboxes are sorted by falling weight, then by condition
 	Condition statusreport.Condition
+
+	list *List
 }
+
+// Listed reports whether the reply has any rows or messages.
+func (r Reply) Listed() bool { return len(r.Rows)+r.list.Len() > 0 }
 
 // Outcome is a reply together with the outbox that it came from.
 type Outcome struct {
@@ -93,8 +100,13 @@ func (s *Scope) Run(ctx context.Context, p *cli.Process, j Job) error {
 	if s.Timeout <= 0 {
 		return cli.Usagef("timeout must be a duration above 0, for example 10s")
 	}
+	out := &output{w: p.Stdout, asJSON: j.AsJSON, shop: s.IsShop(), heading: j.List}
+	defer out.stash.close()
+	if j.Fill != nil {
+		j.Do = j.filling(out)
+	}
 	if !s.IsShop() {
-		return s.runOne(ctx, p, j)
+		return s.runOne(ctx, p, j, out)
 	}
 	pools := make(shopfile.Pools)
 	defer pools.Close()
@@ -132,10 +144,10 @@ func (s *Scope) Run(ctx context.Context, p *cli.Process, j Job) error {
 	if !j.Changes {
 		s.markTwins(members, all)
 	}
-	return j.printShop(p, all)
+	return j.printShop(ctx, out, all)
 }
 
-func (s *Scope) runOne(ctx context.Context, p *cli.Process, j Job) error {
+func (s *Scope) runOne(ctx context.Context, p *cli.Process, j Job, out *output) error {
 	e, err := s.Engine(p)
 	if err != nil {
 		return err
@@ -156,9 +168,10 @@ func (s *Scope) runOne(ctx context.Context, p *cli.Process, j Job) error {
 		r, err = r.Then()
 	}
 	if err != nil && r.JSON == nil {
-		return err
+		return out.brokenOff(err)
 	}
-	return cmp.Or(j.print(p.Stdout, r, []Outcome{{Reply: r}}), err)
+	all := []Outcome{{Reply: r}}
+	return cmp.Or(j.print(ctx, out, r, all, all), err)
 }
 
 // visit does the job for one outbox of a shop.

@@ -2,9 +2,9 @@ package scope
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -12,8 +12,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
-// print writes r, which summarizes the outcomes in all.
-func (j Job) print(w io.Writer, r Reply, all []Outcome) error {
+// print writes the JSON of r, or else the table and the text of r. The reply r summarizes the outcomes in all.
+func (j Job) print(ctx context.Context, out *output, r Reply, table, all []Outcome) error {
 	r.Text = cli.EscapedLines(r.Text) // but not the end, which may be a raw payload
 	if j.End != nil {
 		text, err := j.End(all)
@@ -22,17 +22,16 @@ func (j Job) print(w io.Writer, r Reply, all []Outcome) error {
 		}
 		r.Text += text
 	}
+	if ctx.Err() != nil { // an interrupt has ended the job, and its results are still wanted
+		ctx = context.WithoutCancel(ctx)
+	}
 	if j.AsJSON {
-		return cli.WriteJSON(w, r.JSON)
+		return out.brokenOff(out.json(ctx, r.JSON, all))
 	}
-	if len(j.List) > 0 && len(r.Rows) > 0 {
-		r.Rows = slices.Insert(r.Rows, 0, j.List)
+	if err := out.table(ctx, table); err != nil {
+		return out.brokenOff(err)
 	}
-	if err := cli.Table(w, r.Rows); err != nil {
-		return err
-	}
-	_, err := io.WriteString(w, r.Text)
-	return err
+	return out.write([]byte(r.Text))
 }
 
 // outcomeJSON is one outbox in the JSON output for a shop.
@@ -46,7 +45,7 @@ type outcomeJSON struct {
 }
 
 // printShop prints the outcomes side by side, worst first, and returns the command's error.
-func (j Job) printShop(p *cli.Process, all []Outcome) error {
+func (j Job) printShop(ctx context.Context, out *output, all []Outcome) error {
 	slices.SortStableFunc(all, worstFirst)
 	list := make([]outcomeJSON, len(all))
 	for i, o := range all {
@@ -57,18 +56,25 @@ func (j Job) printShop(p *cli.Process, all []Outcome) error {
 	}
 	r := Reply{JSON: map[string]any{"outboxes": list}}
 	if j.List == nil {
-		r.Rows, r.Text = j.summary(all, cli.IsTerminal(p.Stdout))
+		r.Rows, r.Text = j.summary(all, cli.IsTerminal(out.w))
 		if len(all) == 1 && all[0].Rows != nil { // with a single outbox, there is room for details
 			o := all[0]
 			r.Rows, r.Text = append([][]string{{"outbox", o.name}, {"state", o.State}}, o.Rows...), ""
 		}
 	} else {
-		r.Rows, r.Text = j.merged(all)
+		r.Text = joinTexts(all)
 		if len(j.List) > 0 {
-			j.List = append([]string{"OUTBOX", "ENGINE"}, j.List...)
+			out.heading = append([]string{"OUTBOX", "ENGINE"}, j.List...)
 		}
 	}
-	return errors.Join(j.print(p.Stdout, r, all), verdict(all, j.List != nil))
+	table := all
+	if j.ByTime {
+		r.Rows = newestFirst(all)
+	}
+	if j.ByTime || j.List == nil {
+		table = []Outcome{{Reply: r}}
+	}
+	return errors.Join(j.print(ctx, out, r, table, all), verdict(all, j.List != nil))
 }
 
 func worstFirst(a, b Outcome) int {
@@ -83,19 +89,24 @@ func worstFirst(a, b Outcome) int {
 	return cmp.Or(cmp.Compare(b.Weight, a.Weight), statusreport.Compare(a.Condition, b.Condition))
 }
 
-// merged returns the rows and texts of all outboxes.
-func (j Job) merged(all []Outcome) (rows [][]string, text string) {
+// joinTexts returns the texts of all outboxes.
+func joinTexts(all []Outcome) string {
 	var more strings.Builder
+	for _, o := range all {
+		more.WriteString(o.Text)
+	}
+	return strings.ReplaceAll(more.String(), "\n\n", "\n")
+}
+
+// newestFirst merges the rows of all outboxes by their first cell, a time.
+func newestFirst(all []Outcome) (rows [][]string) {
 	for _, o := range all {
 		for _, row := range o.Rows {
 			rows = append(rows, append([]string{o.name, o.engine}, row...))
 		}
-		more.WriteString(o.Text)
 	}
-	if j.ByTime {
-		slices.SortStableFunc(rows, func(a, b []string) int { return strings.Compare(b[2], a[2]) })
-	}
-	return rows, strings.ReplaceAll(more.String(), "\n\n", "\n")
+	slices.SortStableFunc(rows, func(a, b []string) int { return strings.Compare(b[2], a[2]) })
+	return rows
 }
 
 // screenRows is how many outboxes a terminal shows before it omits those with nothing to report.
@@ -159,7 +170,7 @@ func oneLine(text string) string { return lineBreaks.Replace(strings.TrimSpace(t
 // IfNoRows returns a function for Job.End that prints a line if no outbox listed anything.
 func IfNoRows(line string) func([]Outcome) (string, error) {
 	return func(all []Outcome) (string, error) {
-		if slices.ContainsFunc(all, func(o Outcome) bool { return len(o.Rows) > 0 }) {
+		if slices.ContainsFunc(all, Outcome.Listed) {
 			return "", nil
 		}
 		if slices.ContainsFunc(all, Outcome.Failed) {

@@ -1,12 +1,9 @@
 package shopfile
 
 import (
-	"bytes"
 	"cmp"
-	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -46,34 +43,6 @@ func appendNew(errs []error, err error) []error {
 	return append(errs, err)
 }
 
-// parse returns the root of the only document, or nil.
-func (r *reader) parse(data []byte) (root *yaml.Node) {
-	for d := yaml.NewDecoder(bytes.NewReader(data)); ; {
-		var document yaml.Node
-		err := d.Decode(&document)
-		switch {
-		case errors.Is(err, io.EOF):
-			if root == nil {
-				r.failf(1, "the file is empty: `outbox config example` prints one to start from")
-			}
-			return root
-		case err != nil:
-			line := 0
-			if m := yamlError.FindStringSubmatch(err.Error()); m != nil {
-				line, _ = strconv.Atoi(m[1])
-			}
-			r.failf(line, `not valid YAML: %s: save it as UTF-8, indent with spaces, and quote values such as "stdout:" and "*_eu"`, yamlError.ReplaceAllString(err.Error(), ""))
-			return nil
-		case document.Content[0].Tag == "!!null":
-		case root != nil:
-			r.failf(document.Line, "a second document begins: put all outboxes in one")
-			return nil
-		default:
-			root = document.Content[0]
-		}
-	}
-}
-
 // yamlPair is an item of a mapping.
 type yamlPair struct{ key, value *yaml.Node }
 
@@ -85,13 +54,10 @@ func (r *reader) pairs(n *yaml.Node, form string) (pairs []yamlPair) {
 	}
 	seen := make(map[string]int)
 	for item := range slices.Chunk(n.Content, 2) {
-		key, value := item[0], item[1]
-		if len(key.Value) > maxValue || len(cmp.Or(value.Alias, value).Value) > maxValue {
+		key, value := cmp.Or(item[0].Alias, item[0]), cmp.Or(item[1].Alias, item[1])
+		if len(key.Value) > maxValue || len(value.Value) > maxValue {
 			r.failf(key.Line, "a name or value has more than %d KiB: shorten it", maxValue>>10)
 			continue
-		}
-		if value.Alias != nil {
-			value = value.Alias
 		}
 		if first, twice := seen[key.Value]; twice {
 			r.failf(key.Line, "%s is also in line %d: give it once", cli.Shown(key.Value), first)
@@ -186,7 +152,7 @@ func (r *reader) settings(n *yaml.Node) map[string]setting {
 		if slices.Contains(secretKeys, s.key) {
 			slot, _, _ = strings.Cut(s.key, "-")
 		}
-		if err := s.check(r.flags); err != nil {
+		if err := s.check(r.flags, p.value); err != nil {
 			r.failf(s.line, "%w", err)
 		} else if other, both := own[slot]; both {
 			r.failf(s.line, "%s and %s exclude each other: give one", other.key, s.key)
@@ -197,8 +163,9 @@ func (r *reader) settings(n *yaml.Node) map[string]setting {
 	return merged
 }
 
-// check validates the setting against fs, and converts a boolean to the spelling that package flag accepts.
-func (s *setting) check(fs *flag.FlagSet) error {
+// check validates the setting and its node n against fs, and converts a boolean to the spelling that package flag accepts.
+func (s *setting) check(fs *flag.FlagSet, n *yaml.Node) error {
+	misspelled := checkSpelling(s.key, n)
 	f, isSecret := fs.Lookup(s.key), slices.Contains(secretKeys, s.key)
 	switch {
 	case slices.Contains(relayflags.OfProcess, s.key):
@@ -210,6 +177,8 @@ func (s *setting) check(fs *flag.FlagSet) error {
 			return fmt.Errorf("setting %s is unknown%s", cli.Shown(s.key), meant)
 		}
 		return fmt.Errorf("setting %s is unknown: use the flags of `outbox relay --help` and `outbox receive --help`, without dashes in front", cli.Shown(s.key))
+	case misspelled != nil:
+		return misspelled
 	case s.value == "":
 		return fmt.Errorf("%s needs one value: give it, or remove the line", s.key)
 	case strings.HasSuffix(s.key, "-env") && !cli.VariableName.MatchString(s.value):

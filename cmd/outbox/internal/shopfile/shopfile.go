@@ -62,10 +62,7 @@ type Entry struct {
 // secretKeys are the keys whose value is a URL, or names the file or variable that holds a URL.
 var secretKeys = []string{"dsn", "dsn-env", "dsn-file", "from", "from-env", "from-file", "publish", "publish-env", "publish-file"}
 
-var (
-	outboxName = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN_.-]*$`) // a bound on the length would take megabytes
-	yamlError  = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
-)
+var outboxName = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN_.-]*$`) // a bound on the length would take megabytes
 
 // The limits of a shop file.
 const (
@@ -86,9 +83,11 @@ func Read(path string) ([]*Entry, error) {
 	}
 	r := reader{path: path, flags: new(relayflags.Flags).ForFile(), read: make(map[*yaml.Node]map[string]setting)}
 	var entries []*Entry
-	if root := r.parse(data); root != nil {
+	lines, root := r.parse(data)
+	if root != nil {
 		entries = r.entries(root)
 	}
+	r.blameSpaces(lines)
 	return entries, errors.Join(r.errs...)
 }
 

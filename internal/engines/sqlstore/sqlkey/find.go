@@ -1,50 +1,30 @@
 package sqlkey
 
 import (
-	"cmp"
 	"context"
-	"maps"
-	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
-// Find returns the last limit rows in the key's order, or all if limit is 0, and how many
-// there are. After an error it returns none.
-func (s *Search) Find(ctx context.Context, limit int) (list []Row, total int, err error) {
+// A Sighting is a row as a search saw it.
+type Sighting struct {
+	Row
+	N    int   // the number of earlier sightings
+	Pos  int64 // 0 for a ready row
+	Done bool
+}
+
+// Find passes the key's rows to visit. It may see a waiting message again, in the same or a later state.
+func (s *Search) Find(ctx context.Context, visit func(Sighting)) error {
 	s.anyHash = false
-	seen := make(waiting)
-	err = s.walk(ctx, start, func(rows []Row) error {
-		for i := range rows {
-			seen.note(&rows[i])
-			if rows[i].table == dialect.DoneTable {
-				list = append(list, rows[i])
-				total++
-			}
-		}
-		if limit > 0 && len(list)/2 > limit {
-			list = last(list, limit)
+	n := 0
+	return s.walk(ctx, start, func(rows []Row) error {
+		for _, r := range rows {
+			visit(Sighting{Row: r, N: n, Pos: r.pos, Done: r.table == dialect.DoneTable})
+			n++
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, 0, err
-	}
-	return last(slices.AppendSeq(list, maps.Values(seen)), limit), total + len(seen), nil
-}
-
-// last sorts list and keeps its last limit rows. Messages that have no seq yet come last, by
-// their due time.
-func last(list []Row, limit int) []Row {
-	slices.SortFunc(list, func(a, b Row) int {
-		return cmp.Or(cmp.Compare(sqlstore.Bit(a.Seq == 0), sqlstore.Bit(b.Seq == 0)), cmp.Compare(a.Seq, b.Seq),
-			cmp.Compare(a.DueIn.V, b.DueIn.V), cmp.Compare(a.pos, b.pos))
-	})
-	if limit > 0 && len(list) > limit {
-		return slices.Delete(list, 0, len(list)-limit)
-	}
-	return list
 }
 
 // waiting holds the latest row of each message that was last seen ready or parked.

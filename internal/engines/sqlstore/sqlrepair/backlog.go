@@ -34,9 +34,9 @@ func (t *Tables) Backlog(ctx context.Context, limit int) ([]Row, error) {
 // HasFailedRetry reports whether a retry has spent an attempt, or meets [frozen.ShowsFailure]. It stops at the first.
 func (t *Tables) HasFailedRetry(ctx context.Context, lanes int) (bool, error) {
 	for _, some := range laneLists(lanes) {
-		rest, b := t.inState(some, dialect.Retry, "")
-		rest += " AND (p.attempts > 0 OR p.reason NOT IN (" + join(frozen.Notes(), ", ", b.reason) + "))" + byDueTime
-		query := t.e.Expand(fmt.Sprintf(t.e.Limit, "p.pos"+rest, 1))
+		where, b := t.inState(dialect.Retry, "")
+		where += " AND (p.attempts > 0 OR p.reason NOT IN (" + join(frozen.Notes(), ", ", b.reason) + "))"
+		query := t.e.Expand(fmt.Sprintf(t.e.Limit, t.byDueTime("p.pos", some, dialect.Retry, where), 1))
 		found, err := sqlstore.List(ctx, t.db, t.e.Ordered, sqlstore.One[int64], query, b.args...)
 		if err != nil || len(found) > 0 {
 			return len(found) > 0, err

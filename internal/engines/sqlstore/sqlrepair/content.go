@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"fmt"
 	"math"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -17,8 +16,9 @@ func (t *Tables) DoneContents(ctx context.Context, ids [][16]byte, payload bool)
 	if payload {
 		what += ", CASE WHEN " + cmp.Or(t.e.Payload, "t.payload") + " IS NULL THEN 0 ELSE 1 END, t.payload"
 	}
-	rest, b := t.matching(dialect.DoneTable, dialect.Filter{IDs: ids})
-	query := fmt.Sprintf(t.e.Limit, aliased(what, dialect.DoneTable)+rest, math.MaxInt32)
+	f := dialect.Filter{IDs: ids}
+	rest, b := t.matching(dialect.DoneTable, f)
+	query := t.pinned(dialect.DoneTable, f).limited(aliased(what, dialect.DoneTable)+rest, math.MaxInt32)
 	contents := make(map[int64]dialect.Content)
 	return contents, t.e.Read(ctx, t.db, func(tx *sql.Tx) error {
 		return sqlstore.Each(ctx, tx, func(rows *sql.Rows) error {

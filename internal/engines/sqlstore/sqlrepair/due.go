@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"fmt"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -53,54 +50,33 @@ func (t *Tables) Due(ctx context.Context, lanes int, s Span) ([][16]byte, error)
 
 // due reads a span in some lanes.
 func (t *Tables) due(ctx context.Context, lanes string, s Span) ([]dueRow, error) {
-	rest, b := t.inState(lanes, s.State, s.Type)
-	rest += " AND p.available_at >= " + b.time(s.From.UnixMicro())
-	query := "SELECT " + aliased(t.e.ID, dialect.ParkedTable) + ", p.seq, p.pos" + rest + byDueTime
+	where, b := t.inState(s.State, s.Type)
+	where += " AND p.available_at >= " + b.time(s.From.UnixMicro())
+	query := "SELECT " + t.byDueTime(aliased(t.e.ID, dialect.ParkedTable)+", p.seq, p.pos", lanes, s.State, where)
 	into := func(r *dueRow) []any { return []any{&r.id, &r.seq, &r.pos} }
 	return sqlstore.List(ctx, t.db, t.e.Ordered, into, t.e.Expand(query), b.args...)
 }
 
-// FirstDue returns the earliest due time of the scheduled rows and of the retries that are not shelved, in Unix
-// microseconds. It returns [math.MaxInt64] if there are none.
+// byDueTime returns the text after SELECT for a search along the index of due times. Only that index has the
+// order, so an Ordered transaction uses it whatever the statistics say. Other servers get a hint.
 //
-// It takes a statement for each lane and state. With a list of lanes, a server may read and sort a whole lane.
-func (t *Tables) FirstDue(ctx context.Context, lanes int) (int64, error) {
-	first := int64(math.MaxInt64)
-	err := t.e.Ordered(ctx, t.db, func(tx *sql.Tx) error {
-		for lane := range lanes {
-			for _, state := range []string{dialect.Scheduled, dialect.Retry} {
-				rest, b := t.inState(strconv.Itoa(lane), state, "")
-				query := fmt.Sprintf(t.e.Limit, t.e.Micros("p.available_at")+rest+byDueTime, 1)
-				due := first // stays if there is no row
-				if _, err := sqlstore.QueryRow(ctx, tx, []any{&due}, t.e.Expand(query), b.args...); err != nil {
-					return err
-				}
-				first = min(first, due)
-			}
-		}
-		return nil
-	})
-	return first, err
+// The state stands in an equality before any further conditions. A server that searched by a filter's list of states would sort.
+func (t *Tables) byDueTime(what, lanes, state, further string) string {
+	return t.e.BeforeDue + what + t.from(dialect.ParkedTable) + t.e.AfterDue +
+		" WHERE " + lanes + " AND " + aliased(t.e.State, dialect.ParkedTable) + " = '" + state + "'" + further + " ORDER BY p.lane, p.available_at"
 }
 
-// byDueTime is an order that only the index of due times has. In an Ordered transaction, it makes a statement
-// of [Tables.inState] use that index, whatever the statistics say.
-const byDueTime = " ORDER BY p.lane, p.available_at"
-
-// inState returns the FROM and WHERE clauses for the parked rows of some lanes in a state. An empty type matches all.
-// It puts the state in an equality before the filter's list of states. A server that searches by the list sorts for [byDueTime].
-func (t *Tables) inState(lanes, state, messageType string) (string, *binds) {
-	const parked = dialect.ParkedTable
-	where, args := t.e.Where(parked, dialect.Filter{Type: messageType, States: []string{state}})
-	rest := t.from(parked) + " WHERE p.lane IN (" + lanes + ") AND " + aliased(t.e.State, parked) + " = '" + state + "'" + where
-	return rest, &binds{&t.e, args}
+// inState returns a filter's conditions for the parked rows in a state. An empty type matches all.
+func (t *Tables) inState(state, messageType string) (string, *binds) {
+	where, args := t.e.Where(dialect.ParkedTable, dialect.Filter{Type: messageType, States: []string{state}})
+	return where, &binds{&t.e, args}
 }
 
-// laneLists returns all lanes as lists for [Tables.inState]. After a join with the table of lanes, a server may
+// laneLists returns conditions that together select all lanes. After a join with the table of lanes, a server may
 // ignore the index's further columns.
 func laneLists(lanes int) (lists []string) {
 	for some := range slices.Chunk(strings.Split(sqlstore.LaneList(lanes), ","), longestList) {
-		lists = append(lists, strings.Join(some, ","))
+		lists = append(lists, "p.lane IN ("+strings.Join(some, ",")+")")
 	}
 	return lists
 }

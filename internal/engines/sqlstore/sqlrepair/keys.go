@@ -3,7 +3,6 @@ package sqlrepair
 import (
 	"context"
 	"database/sql"
-	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
@@ -23,10 +22,7 @@ type Tally struct {
 // TallyDone sums up the matching rows with from <= done_at < until, by key. If there are key hashes, it takes only those.
 func (t *Tables) TallyDone(ctx context.Context, f dialect.Filter, keys []int64, from, until int64) ([]Tally, error) {
 	rest, b := t.matching(dialect.DoneTable, f)
-	rest += " AND done_at >= " + b.time(from) + " AND done_at < " + b.time(until) + " AND key_hash IS NOT NULL"
-	if len(keys) > 0 {
-		rest += " AND key_hash IN " + b.list(keys)
-	}
+	rest += " AND done_at >= " + b.time(from) + " AND done_at < " + b.time(until) + b.ofKeys(keys)
 	return t.tallyByKey(ctx, "0", rest, b)
 }
 
@@ -42,9 +38,10 @@ func (t *Tables) TallyParked(ctx context.Context, lane int, keys []int64) ([]Tal
 // TallyReady returns a tally for each of up to limit rows of a lane with seq above after, in seq order. A row
 // without a key has the hash 0.
 func (t *Tables) TallyReady(ctx context.Context, lane int, after int64, limit int) ([]Tally, error) {
+	t = t.pinned(dialect.ReadyTable, dialect.Filter{})
 	rest, b := t.matching(dialect.ReadyTable, dialect.Filter{})
 	rest += " AND lane = " + b.value(int64(lane)) + " AND seq > " + b.value(after) + " ORDER BY r.lane, r.seq"
-	return t.tallies(ctx, fmt.Sprintf(t.e.Limit, "COALESCE(r.key_hash, 0), r.seq, 1"+rest, limit), b)
+	return t.tallies(ctx, t.limited("COALESCE(r.key_hash, 0), r.seq, 1"+rest, limit), b)
 }
 
 func (t *Tables) tallyByKey(ctx context.Context, followers, rest string, b *binds) ([]Tally, error) {

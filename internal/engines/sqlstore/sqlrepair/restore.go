@@ -12,7 +12,7 @@ import (
 )
 
 // statementRows is the most done rows that one statement names.
-const statementRows = 32
+const statementRows = 128
 
 // Hold parks some ready rows of a lane, each in its place in its key. It skips rows that are gone.
 func (t *Tables) Hold(ctx context.Context, lane int, rows []Row) error {
@@ -23,6 +23,8 @@ func (t *Tables) Hold(ctx context.Context, lane int, rows []Row) error {
 	}
 	b := t.binds()
 	where := " WHERE " + b.in(lane, "seq", seqs)
+	// With old statistics, a server may search by the lane alone.
+	where += " AND seq >= " + b.value(slices.Min(seqs)) + " AND seq <= " + b.value(slices.Max(seqs))
 	return t.inLane(ctx, lane, func(tx *sql.Tx) error {
 		err := t.park(ctx, tx, "seq, replay, "+t.e.HeldColumns, "seq, replay, "+t.e.HeldValues, t.from(dialect.ReadyTable)+where, b)
 		if err != nil {
@@ -52,7 +54,7 @@ func (t *Tables) Restore(ctx context.Context, lane int, rows []Row) (int, error)
 		if err := t.mark(ctx, tx, left); err != nil {
 			return err
 		}
-		for _, part := range group(left, func(r Row) int64 { return r.Due }) {
+		for _, part := range group(left, func(r Row) bool { return r.Due != 0 }) {
 			if err := t.restore(ctx, tx, part); err != nil {
 				return err
 			}
@@ -104,7 +106,7 @@ func (t *Tables) mark(ctx context.Context, tx *sql.Tx, rows []Row) error {
 	return nil
 }
 
-// restore copies done rows with the same due time to the parked table.
+// restore copies done rows to the parked table. Either all of them have a due time, or none.
 func (t *Tables) restore(ctx context.Context, tx *sql.Tx, rows []Row) error {
 	replay := "1 + (SELECT MAX(o.replay) FROM {done} " + t.e.As + "o" + t.hint(dialect.DoneTable, true) + " WHERE o.id = d.id)"
 	insert := func(b *binds, columns, values string) error {
@@ -113,7 +115,8 @@ func (t *Tables) restore(ctx context.Context, tx *sql.Tx, rows []Row) error {
 	}
 	if rows[0].Due != 0 {
 		b := t.binds()
-		return insert(b, "available_at", t.e.FarTime(b.value(rows[0].Due)))
+		due := func(r Row) string { return "WHEN " + b.value(r.Pos) + " THEN " + t.e.FarTime(b.value(r.Due)) }
+		return insert(b, "available_at", "CASE d.pos "+join(rows, " ", due)+" END")
 	}
 	return insert(t.binds(), "seq, "+t.e.HeldColumns, "seq, "+t.e.HeldValues)
 }

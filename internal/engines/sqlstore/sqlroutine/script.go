@@ -16,7 +16,7 @@ func Header(tool string) string {
 	case "goose":
 		return "-- +goose Up\n\n"
 	case "liquibase":
-		return "--liquibase formatted sql\n\n"
+		return "-- liquibase formatted sql\n\n" // MySQL's comments need the space
 	}
 	return ""
 }
@@ -35,12 +35,16 @@ func Script(e optional.Routines, tool string) string {
 	if e.Atomic && tool == "" { // the tools begin their own
 		statements = slices.Concat([]string{"BEGIN"}, statements, []string{"COMMIT"})
 	}
-	if e.Frame != nil && (tool == "" || tool == "atlas" || tool == "flyway") { // these read the clients' delimiters
-		return e.Frame(statements)
-	}
-	if tool == "liquibase" {
-		// One changeset, so that a retry prepares its session again. The comments stay, because one may be a routine's mark.
-		return Header(tool) + "--changeset outbox:routines endDelimiter:/ stripComments:false\n" + strings.Join(statements, "\n/\n\n") + "\n/\n"
+	// Liquibase gets one changeset, so that a retry prepares its session again. The comments stay, because one may be a routine's mark.
+	const changeset = "-- changeset outbox:routines stripComments:false "
+	head := Header(tool)
+	switch {
+	case e.Frame != nil && (tool == "" || tool == "atlas" || tool == "flyway"): // these read the clients' delimiters
+		return e.Preface + e.Frame(statements)
+	case e.Frame != nil && tool == "liquibase":
+		return head + changeset + "endDelimiter:/\n" + e.Preface + strings.Join(statements, "\n/\n\n") + "\n/\n"
+	case tool == "liquibase":
+		head += changeset + "splitStatements:false\n" // the driver finds the statements' ends
 	}
 	var parts []string
 	for _, statement := range statements {
@@ -53,5 +57,5 @@ func Script(e optional.Routines, tool string) string {
 		}
 		parts = append(parts, statement)
 	}
-	return Header(tool) + strings.Join(parts, "\n")
+	return head + e.Preface + strings.Join(parts, "\n")
 }

@@ -25,7 +25,7 @@ var rules = []rule{
 	rewrite(` WITH {}`, ignore("ALLOW_PAGE_LOCKS = OFF", "")),
 	rewrite(` SET {}$`, ignore("LOCK_ESCALATION = DISABLE", " reset (fillfactor)")),
 	replace(`^UPDATE STATISTICS (\S+)$`, "analyze $1"),
-	replace(`^INSERT INTO (\w+) {} VALUES`, "insert into $1$2 VALUES"), // the name is no function
+	replace(`^INSERT INTO (\w+) {} (VALUES|SELECT)`, "insert into $1$2 $3"), // the name is no function
 	replace(`^TRUNCATE TABLE \S+$`, "$0 restart identity"),
 	replace(`^DROP INDEX (\S+) ON (\S+\.)?\S+$`, "drop index $2$1"),
 	replace(`^ALTER INDEX (\S+) ON (\S+\.)?\S+ DISABLE$`, "update pg_index set indisvalid = false where indexrelid = $$q$$$2$1$$q$$::regclass"),
