@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/helpers/text"
+	"github.com/outbox-suite/outbox/internal/operators/reception"
 	"github.com/outbox-suite/outbox/internal/operators/selection"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 )
@@ -57,7 +58,7 @@ func (r *Receiver) admit(in event) []message {
 		return []message{{m, in.former}}
 	}
 	own := m.ID
-	m.ID = uuid.NewSHA1(own, nil) // keep the id free for a later, successful delivery
+	m.ID = reception.DeadID(own) // keep the id free for a later, successful delivery
 	dead := c.keepDead(m, err)
 	for i := range dead {
 		dead[i].former = own // a duplicate must not hold its key

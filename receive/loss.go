@@ -30,6 +30,9 @@ func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error)
 	if loss.Messages > 0 {
 		reason = fmt.Sprintf("%d lost: %s", loss.Messages, reason)
 	}
+	if loss.unmended != "" {
+		reason += ". " + fitValue(text.Clip(loss.unmended, 600))
+	}
 	lossID := loss.uuid()
 	noticeID := lossID
 	merged := r.State().Losses >= statusreport.MostLosses

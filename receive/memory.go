@@ -19,8 +19,9 @@ type Memory interface {
 	Has(ctx context.Context, d *Delivery) (bool, error)
 	// Instances counts the consumer's running instances. One that has just started may be missing.
 	Instances(ctx context.Context) (int, error)
-	// Lost records a loss until an operator acknowledges it. Call it before moving the broker's position past the
-	// loss, and end Receive if it fails. Repeating a loss changes nothing.
+	// Lost mends a loss, or records it until an operator acknowledges it. Call it before you store any later message or move the
+	// broker's position, and end Receive if it fails. A mend may take minutes, even if ctx ends; see Config.Producers.
+	// Repeating a loss changes nothing.
 	Lost(ctx context.Context, loss Loss) error
 }
 
@@ -51,8 +52,17 @@ type Loss struct {
 	Topic string
 	// Messages is the number of messages, or 0 if the broker does not show it.
 	Messages int64
-	// Reason says what has happened and how to prevent it, without secrets, keys or payloads.
+	// Since is a time at or before which the broker has accepted the first of the messages. The receiver allows a minute for
+	// different clocks. Default: Past.CaughtUp, which is right only if the source has not counted past the loss.
+	Since time.Time
+	// OneTopic says that Topic is one topic of the producers. Otherwise it may have several, as a queue does.
+	OneTopic bool
+	// Lasting says that the cause goes on, or needs an operator anyway. The receiver then does not try to mend the loss.
+	Lasting bool
+	// Reason says what has happened and how to prevent it, without secrets, keys or payloads. The notice adds how to recover.
 	Reason string
+
+	unmended string // why the receiver has not mended it
 }
 
 // MemoryOf returns the sink's memory. It looks through wrappers that have a method Unwrap() Sink. If it finds none, the

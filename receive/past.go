@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/operators/reception"
 )
 
 var _ Memory = (*session)(nil)
@@ -34,6 +35,9 @@ func (r *Receiver) inheritPast(earlier []outbox.ReceiverState, source string) {
 			}
 			own.Joined = own.Joined || s.Joined || !s.CaughtUp.IsZero()
 			own.JoinedAt = earliest(own.JoinedAt, s.JoinedAt)
+			if s.Unnamed != "" && len(r.cfg.Producers) > 0 && !r.isNamed(s.Unnamed) {
+				own.Unnamed = s.Unnamed
+			}
 			if s.Since.Before(own.Since) {
 				own.Since = s.Since
 			}
@@ -107,11 +111,11 @@ func (s *session) Has(ctx context.Context, d *Delivery) (bool, error) {
 	m := s.r.decode(d, uuid.Nil)[0]
 	// The instance that stored it may have had other settings.
 	plain := Config{Plain: true}
-	ids := []uuid.UUID{m.ID, uuid.NewSHA1(m.ID, nil), undecodableID(d)}
+	ids := []uuid.UUID{m.ID, reception.DeadID(m.ID), undecodableID(d)}
 	anyBody := *d
 	anyBody.BodyField = ""
 	if e, err := plain.read(&anyBody, uuid.Nil); err == nil {
-		ids = append(ids, e.ID, uuid.NewSHA1(e.ID, nil), e.former)
+		ids = append(ids, e.ID, reception.DeadID(e.ID), e.former)
 	}
 	for i, id := range ids {
 		if id == uuid.Nil || slices.Contains(ids[:i], id) {
@@ -142,6 +146,9 @@ func (s *session) Instances(ctx context.Context) (int, error) {
 }
 
 func (s *session) Lost(ctx context.Context, loss Loss) error {
-	_, err := s.r.recordLoss(ctx, loss)
+	if len(s.r.cfg.Producers) > 0 {
+		ctx = s.run //nolint:contextcheck // a source's own timeouts are too short for a mend
+	}
+	_, err := s.r.lose(ctx, loss)
 	return err
 }

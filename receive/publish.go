@@ -32,7 +32,7 @@ func (r *Receiver) Publish(ctx context.Context, messages []relay.Message) []erro
 	case err == nil:
 		r.noteSuccess()
 		return nil
-	case errors.Is(err, errFull):
+	case mustWait(err):
 		err = relay.Backpressure(err)
 	default:
 		err = r.explainDenial(ctx, err)

@@ -58,7 +58,7 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 	receiving = r.withSinkCheck(receiving)
 	receiving = passthrough.OnCaughtUp(receiving, r.noteCaughtUp)
 	for failures := 1; ; failures++ {
-		s := &session{r: r, watch: passthrough.WatchOf(ctx)}
+		s := &session{r: r, run: ctx, watch: passthrough.WatchOf(ctx)}
 		began := time.Now()
 		err := source.Receive(receiving, s)
 		if ctx.Err() != nil {
@@ -94,7 +94,7 @@ func (r *Receiver) insist(ctx context.Context, refused *refusal) {
 		if errors.Is(err, position.ErrElsewhere) {
 			return // the source reads again from the position
 		}
-		if !errors.Is(err, errFull) {
+		if !mustWait(err) {
 			r.noteFailure(ctx, err)
 		}
 		if !backoff.Sleep(ctx, backoff.Shared.Delay(try, minBackoff, maxBackoff)) {

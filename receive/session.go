@@ -18,6 +18,7 @@ import (
 // session is the [Sink] of one call of [Source.Receive].
 type session struct {
 	r       *Receiver
+	run     context.Context //nolint:containedctx // that of [Receiver.Run], which alone ends a mend
 	watch   passthrough.Watch
 	refused atomic.Pointer[refusal] // the first batch that was not stored
 }

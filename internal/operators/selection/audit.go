@@ -1,6 +1,7 @@
 package selection
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"strings"
@@ -42,4 +43,20 @@ func ForTable(flags string) string {
 		return flags
 	}
 	return FitIDs(flags, 4*idFlag)
+}
+
+// A Recorder calls do, and records it in the audit log as an action with these flags. The function do returns how many messages it has changed.
+type Recorder func(ctx context.Context, action, flags string, do func() (int, error)) (int, error)
+
+// An AuditDoor lets a public type share its [Recorder] with this module alone. The type embeds it under an unexported name.
+type AuditDoor struct{ recorder Recorder }
+
+// NewAuditDoor returns a door to r.
+func NewAuditDoor(r Recorder) AuditDoor { return AuditDoor{r} }
+
+func (d AuditDoor) heldRecorder() Recorder { return d.recorder }
+
+// RecorderOf returns the recorder of an operator.
+func RecorderOf(operator interface{ heldRecorder() Recorder }) Recorder {
+	return operator.heldRecorder()
 }

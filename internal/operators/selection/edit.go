@@ -73,7 +73,7 @@ func SplitByStored[T any](ctx context.Context, s *Source, list []T, id func(T) [
 		for i := range part {
 			ids[i] = id(part[i])
 		}
-		found, err := s.tables.ParkedSizes(ctx, ids)
+		found, err := s.tables.Sizes(ctx, dialect.ParkedTable, ids)
 		maps.Copy(sizes, found)
 		return err
 	})
@@ -86,7 +86,7 @@ func SplitByStored[T any](ctx context.Context, s *Source, list []T, id func(T) [
 // Messages returns the parked rows of a step's ids as they are stored, with their content, in pos order.
 func (s *Source) Messages(ctx context.Context, ids [][16]byte) (all []*dialect.Parked, err error) {
 	err = inParts(ctx, s, &s.lookups, distinct(ids), func(part [][16]byte) error {
-		list, err := s.tables.ParkedMessages(ctx, part)
+		list, err := s.tables.Messages(ctx, dialect.ParkedTable, part)
 		for i := 0; i < len(list) && err == nil; i++ {
 			all = append(all, &list[i])
 		}

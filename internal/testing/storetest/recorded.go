@@ -88,9 +88,9 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 // readForEdit runs the shared statements of an edit.
 func (f *Fixture) readForEdit(tables *sqlrepair.Tables, ids [][16]byte) {
 	ctx := f.Context()
-	_, err := tables.ParkedSizes(ctx, ids)
+	_, err := tables.Sizes(ctx, dialect.ParkedTable, ids)
 	f.OK(err)
-	list, err := tables.ParkedMessages(ctx, ids)
+	list, err := tables.Messages(ctx, dialect.ParkedTable, ids)
 	f.OK(err)
 	_, err = tables.Blockers(ctx, ids)
 	f.OK(err)

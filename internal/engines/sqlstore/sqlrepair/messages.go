@@ -21,13 +21,13 @@ func (t *Tables) byIDs(table dialect.Table, ids [][16]byte, what string) (query 
 	return t.e.Expand("SELECT " + t.pinned(table, f).before + aliased(what, table) + rest), b.args
 }
 
-// ParkedSizes returns the bytes of the payloads and headers that are parked under each of the ids.
-func (t *Tables) ParkedSizes(ctx context.Context, ids [][16]byte) (map[[16]byte]int, error) {
+// Sizes returns the bytes of the payloads and headers that a table has under each of the ids.
+func (t *Tables) Sizes(ctx context.Context, table dialect.Table, ids [][16]byte) (map[[16]byte]int, error) {
 	type size struct {
 		id               []byte
 		headers, payload sql.NullInt64
 	}
-	query, args := t.byIDs(dialect.ParkedTable, ids, t.e.ID+", "+t.e.Length+"(t.headers), "+t.e.Length+"(t.payload)")
+	query, args := t.byIDs(table, ids, t.e.ID+", "+t.e.Length+"(t.headers), "+t.e.Length+"(t.payload)")
 	list, err := sqlstore.List(ctx, t.db, t.e.Read, func(s *size) []any { return []any{&s.id, &s.headers, &s.payload} }, query, args...)
 	sizes := make(map[[16]byte]int, len(list))
 	for _, s := range list {
@@ -36,13 +36,20 @@ func (t *Tables) ParkedSizes(ctx context.Context, ids [][16]byte) (map[[16]byte]
 	return sizes, err
 }
 
-// ParkedMessages returns the parked rows of some ids with their content, in any order. Unlike [dialect.Operator.Parked], it
+// Messages returns a table's rows of some ids with their content, in any order. Unlike [dialect.Operator.Parked], it
 // reads no other rows whatever the statistics say. It does not set Age, Blocking and ParkedAt.
-func (t *Tables) ParkedMessages(ctx context.Context, ids [][16]byte) (list []dialect.Parked, err error) {
+func (t *Tables) Messages(ctx context.Context, table dialect.Table, ids [][16]byte) (list []dialect.Parked, err error) {
 	e := &t.e
-	query, args := t.byIDs(dialect.ParkedTable, ids, strings.Join([]string{
-		e.ID, "t.lane", "t.pos", "t.seq", "t.replay", "t.revision", "t.attempts", e.State, "t.reason", "t.topic", "t.type", e.Key, "t.key_hash",
-		e.Micros("t.created_at"), e.Micros("t.available_at") + " - " + e.Micros(e.Now), "t.content_type", "t.headers",
+	pos, standing, dueIn := "t.pos", "t.attempts, t.outcome, t.reason", "NULL"
+	switch table {
+	case dialect.ParkedTable:
+		standing, dueIn = "t.attempts, "+e.State+", t.reason", e.Micros("t.available_at")+" - "+e.Micros(e.Now)
+	case dialect.ReadyTable:
+		pos, standing = "0", "0, '"+dialect.Ready+"', NULL"
+	}
+	query, args := t.byIDs(table, ids, strings.Join([]string{
+		e.ID, "t.lane", pos, "t.seq", "t.replay", "t.revision", standing, "t.topic", "t.type", e.Key, "t.key_hash",
+		e.Micros("t.created_at"), dueIn, "t.content_type", "t.headers",
 		"CASE WHEN " + cmp.Or(e.Payload, "t.payload") + " IS NULL THEN 0 ELSE 1 END", "t.payload",
 	}, ", "))
 	err = e.Read(ctx, t.db, func(tx *sql.Tx) error {

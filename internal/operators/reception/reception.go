@@ -1,0 +1,143 @@
+// Package reception says what a consumer has received, to someone who compares that with a producer's log. It only reads.
+package reception
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
+	"github.com/outbox-suite/outbox/internal/operators/control"
+)
+
+// A Consumer is a consumer's outbox, for the length of one command.
+type Consumer struct {
+	// Handlers names the consumer whose handlers serve the outbox, if any.
+	Handlers string
+	// Reports are those of its receivers.
+	Reports []outbox.ReceiverState
+
+	box    *outbox.Outbox
+	engine *engine.Engine
+	tables *sqlrepair.Tables
+	names  []string // under which the inbox may have a message
+	size   batchsize.Size
+}
+
+// Open reads the consumer's names and reports.
+func Open(ctx context.Context, o *outbox.Outbox) (*Consumer, error) {
+	e := engine.Of(o)
+	reports, err := o.Receivers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	state, err := control.Read(ctx, e.Store, o.DB())
+	if err != nil {
+		return nil, err
+	}
+	c := &Consumer{Handlers: state.Handlers.Consumer, Reports: reports, box: o, engine: e, tables: sqlrepair.New(e.SQL(), o.DB())}
+	c.addNames(frozen.ConsumerNames(o.Tables().Prefix, c.Handlers)...)
+	for i := range reports {
+		c.addNames(reports[i].Consumer)
+	}
+	return c, nil
+}
+
+func (c *Consumer) addNames(names ...string) {
+	for _, name := range names {
+		if name != "" && !slices.Contains(c.names, name) {
+			c.names = append(c.names, name)
+		}
+	}
+}
+
+// Start returns the time before which the consumer wants no messages, or zero.
+func (c *Consumer) Start() (start time.Time) {
+	newest := time.Duration(-1)
+	for i := range c.Reports {
+		if s := &c.Reports[i]; s.Source != "" && (newest < 0 || s.Seen < newest) {
+			newest, start = s.Seen, s.Start
+		}
+	}
+	return start
+}
+
+// Has reports which of the messages the consumer has stored, now or earlier.
+func (c *Consumer) Has(ctx context.Context, ids [][16]byte) (map[[16]byte]bool, error) {
+	has := make(map[[16]byte]bool, len(ids))
+	left := slices.Clone(ids)
+	search := func(name string, storedAs func([16]byte) uuid.UUID) error {
+		asked := make([]uuid.UUID, len(left))
+		for i, id := range left {
+			asked[i] = storedAs(id)
+		}
+		recorded, err := c.Recorded(ctx, name, asked)
+		for i, id := range left {
+			has[id] = recorded[asked[i]]
+		}
+		left = slices.DeleteFunc(left, func(id [16]byte) bool { return has[id] })
+		return err
+	}
+	for _, name := range c.names {
+		if err := search(name, func(id [16]byte) uuid.UUID { return id }); err != nil {
+			return nil, err
+		}
+	}
+	return has, search(frozen.Receipts, DeadID)
+}
+
+// DeadID returns the id under which a receiver keeps a message that it has refused, such as an oversized one.
+func DeadID(id [16]byte) uuid.UUID { return uuid.NewSHA1(id, nil) }
+
+// Recorded reports which of the ids the inbox has under a name.
+func (c *Consumer) Recorded(ctx context.Context, name string, ids []uuid.UUID) (map[uuid.UUID]bool, error) {
+	recorded := make(map[uuid.UUID]bool, len(ids))
+	left := slices.Compact(slices.Sorted(slices.Values(uuid.UUIDs(ids).Strings())))
+	for len(left) > 0 {
+		err := c.size.Do(ctx, c.engine, min(len(left), dialect.MaxList), func(n int) error {
+			var found []bool
+			err := batchsize.Insist(ctx, c.engine.Dialect, func() error {
+				return c.engine.SQL().Read(ctx, c.box.DB(), func(tx *sql.Tx) (err error) {
+					found, err = c.engine.RecordedAll(ctx, tx, name, left[:n])
+					return err
+				})
+			})
+			if err != nil {
+				return err
+			}
+			for i, id := range left[:n] {
+				recorded[uuid.MustParse(id)] = found[i]
+			}
+			left = left[n:]
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return recorded, nil
+}
+
+// youngest is the age up to which no inbox is purged, with an hour to spare for clocks.
+const youngest = 7*24*time.Hour - time.Hour
+
+// Memory returns the age up to which the inbox has the id of every message that the consumer has stored.
+func (c *Consumer) Memory(ctx context.Context) (time.Duration, error) {
+	oldest, err := c.tables.OldestRecord(ctx)
+	if err != nil || !oldest.Valid {
+		return youngest, err
+	}
+	now, err := c.tables.Now(ctx)
+	return max(youngest, time.Duration(now-oldest.V)*time.Microsecond-time.Hour), err
+}
+
+// UsesRevisions reports whether the consumer has handled messages by their revision.
+func (c *Consumer) UsesRevisions(ctx context.Context) (bool, error) { return c.tables.HasProgress(ctx) }

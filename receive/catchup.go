@@ -1,0 +1,164 @@
+package receive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/handling/hold"
+	"github.com/outbox-suite/outbox/internal/operators/donelog"
+	"github.com/outbox-suite/outbox/internal/operators/reception"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
+)
+
+// CatchUpOptions configures [CatchUp].
+type CatchUpOptions struct {
+	// Since is when the first missing message may have been published. It is required. The consumer's Start takes its place if that is later.
+	Since time.Time
+	// Again also repairs the keys that have gone on. The consumer gets each from its first missing message to its newest. So it
+	// handles the newer ones a second time, under new ids and with the header "replayof".
+	Again bool
+	// DryRun counts, and changes nothing.
+	DryRun bool
+	// Who and Reason go into the consumer's audit log. Who is required, except in a dry run.
+	Who, Reason string
+	// MaxPayload is the consumer's Config.MaxPayload.
+	MaxPayload int
+	// LeftKey, if set, is called for each key that is left alone, with the number of its missing messages.
+	LeftKey func(key string, missing int)
+}
+
+// CatchUpResult says what [CatchUp] has done, or would do.
+type CatchUpResult struct {
+	// Since is the beginning of the span that was compared.
+	Since time.Time
+	// Published counts the span's messages in the producer's topics.
+	Published int
+	// Filled counts the missing messages that were stored, and Repeated the newer ones that follow them again.
+	Filled, Repeated int
+	// LeftKeys counts the keys that were left alone, because the consumer has newer messages of them. Left counts their missing messages.
+	LeftKeys, Left int
+	// Gone counts the missing messages that the producer has erased, or has purged meanwhile.
+	Gone int
+	// Forgotten counts the messages that are older than the consumer's inbox. They may have been handled, so they were not stored.
+	Forgotten int
+	// Unsettled counts the messages that a relay may have published before it stopped. The next relay publishes them again.
+	Unsettled int
+	// KeptSince is set if the producer's log lacks a part of the span, or may. The log is whole from this time on.
+	KeptSince time.Time
+}
+
+// Doubts says why messages may be missing that no catch-up can bring back now. It is empty if there is no such reason.
+func (c CatchUpResult) Doubts() (doubts []string) {
+	if !c.KeptSince.IsZero() {
+		doubts = append(doubts, "the producer has kept its messages only since "+c.KeptSince.UTC().Format(time.RFC3339)+": send older ones again from its own data")
+	}
+	count := func(n int, what string) {
+		if n > 0 {
+			doubts = append(doubts, fmt.Sprintf("%s: %d", what, n))
+		}
+	}
+	count(c.Gone, "messages that the producer has erased or purged")
+	count(c.Forgotten, "messages that are older than the consumer's inbox, and may have been handled")
+	count(c.Unsettled, "messages that wait for a relay at the producer, and may have been published")
+	return doubts
+}
+
+// Complete reports whether the consumer has every message of the span now, or would have.
+func (c CatchUpResult) Complete() bool { return c.Left == 0 && len(c.Doubts()) == 0 }
+
+// CatchUp stores the messages in a consumer's outbox that a producer has published, and that the consumer lacks. No other
+// consumer gets anything. It never stores a message behind a newer one of its key, unless all the newer ones follow again.
+// A consumer with revisions orders its keys itself, so it gets every missing message that has a revision.
+//
+// The consumer may keep running. Its receivers wait meanwhile, and its backlog may pass its limit. The messages pass no
+// [Middleware] and no publisher's. After an error or a kill, call CatchUp again: it stores nothing twice.
+//
+// The consumer's user needs the roles for operators, relays and consumers.
+func CatchUp(ctx context.Context, from Producer, to *outbox.Outbox, opts CatchUpOptions) (result CatchUpResult, err error) {
+	r, err := New(to, Config{Producers: []Producer{from}, MaxPayload: opts.MaxPayload, Logger: slog.New(slog.DiscardHandler)})
+	if err == nil {
+		err = r.checkCatchUp(ctx, &from, opts.Since)
+	}
+	if err != nil {
+		return result, fmt.Errorf("%s: %w", outbox.ActionCatchUp, err)
+	}
+	if opts.DryRun {
+		return r.catchUp(ctx, nil, &from, opts)
+	}
+	operator, err := to.As(opts.Who, opts.Reason)
+	if err != nil {
+		return result, err
+	}
+	if err := r.engine.Require(ctx, to.DB(), engine.Relay, engine.Consumer); err != nil {
+		return result, r.wrap(outbox.ActionCatchUp, err)
+	}
+	_, err = selection.RecorderOf(operator)(ctx, outbox.ActionCatchUp, catchUpFlags(&from, opts), func() (int, error) {
+		h, err := hold.Take(ctx, to, nil)
+		if err != nil {
+			return 0, r.wrap("hold the receivers", err)
+		}
+		defer h.Release(ctx)
+		result, err = r.catchUp(ctx, h, &from, opts)
+		return result.Filled + result.Repeated, err
+	})
+	return result, err
+}
+
+// checkCatchUp fails unless r's outbox is a consumer's. A producer's relay would send the messages to everybody.
+func (r *Receiver) checkCatchUp(ctx context.Context, from *Producer, since time.Time) error {
+	if since.IsZero() || since.After(time.Now()) {
+		return &outbox.InvalidError{Field: "since", Reason: "must be a time in the past, before the first missing message was published"}
+	}
+	if err := r.outbox.Check(ctx); err != nil {
+		return err
+	}
+	c, err := reception.Open(ctx, r.outbox)
+	if err != nil {
+		return r.wrap("read the consumer", err)
+	}
+	if c.Handlers == "" && !hasReceived(c.Reports) {
+		return fmt.Errorf("%w: no consumer has run on the outbox %q: name the consumer's tables, and start a new consumer once", outbox.ErrInvalid, r.outbox.Tables().Prefix)
+	}
+	if err := r.checkOther(ctx, from.Outbox); errors.Is(err, errItself) {
+		return fmt.Errorf("%w: the producer's outbox is the consumer's own: name the outbox that has sent the messages", outbox.ErrInvalid)
+	} else if err != nil {
+		return err
+	}
+	return r.identify(ctx)
+}
+
+// catchUpFlags formats a catch-up for the audit log.
+func catchUpFlags(from *Producer, opts CatchUpOptions) string {
+	flags := "--since " + opts.Since.UTC().Format(time.RFC3339Nano)
+	for _, topic := range from.Topics {
+		flags += " --topic " + shell.Quote(topic)
+	}
+	if opts.Again {
+		flags += " --again"
+	}
+	return fmt.Sprintf("%s (from the outbox %s on %s)", flags, from.Outbox.Tables().Prefix, from.Outbox.Dialect().Name())
+}
+
+// catchUp compares the consumer with one producer's log, and stores what it lacks. Without a hold, it only counts.
+func (r *Receiver) catchUp(ctx context.Context, h *hold.Hold, from *Producer, opts CatchUpOptions) (CatchUpResult, error) {
+	consumer, err := reception.Open(ctx, r.outbox)
+	if err != nil {
+		return CatchUpResult{}, r.wrap("read the consumer", err)
+	}
+	log, err := donelog.Open(ctx, engine.Of(from.Outbox), from.Outbox.DB())
+	if err != nil {
+		return CatchUpResult{}, from.wrap(err)
+	}
+	c := newComparison(r, from, log, consumer, opts)
+	defer c.close()
+	if err = c.plan(ctx); err == nil {
+		err = c.fill(ctx, h)
+	}
+	return c.result, err
+}

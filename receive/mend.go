@@ -1,0 +1,181 @@
+package receive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/handling/hold"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+)
+
+// mendPatience is how long a receiver waits for a producer's log. The broker's retention keeps running meanwhile.
+const mendPatience = 5 * time.Minute
+
+// lose mends a loss if the consumer names its producers, and records what it cannot mend. It returns the id of the
+// notice, or zero if none is needed.
+func (r *Receiver) lose(ctx context.Context, loss Loss) (uuid.UUID, error) {
+	loss, certain := r.dated(loss)
+	if len(r.cfg.Producers) == 0 || loss.Lasting {
+		return r.recordLoss(ctx, loss)
+	}
+	id := loss.uuid()
+	noticed, err := r.inInbox(ctx, []uuid.UUID{id})
+	if err != nil {
+		return uuid.Nil, r.wrap("read the inbox", err)
+	}
+	r.mu.Lock()
+	mended, known := r.mends[id]
+	r.mu.Unlock()
+	if mended {
+		return uuid.Nil, nil
+	}
+	if known || noticed[id] { // a source may report a loss again and again
+		return r.recordLoss(ctx, loss)
+	}
+
+	r.log.WarnContext(ctx, "messages are lost, and the receiver reads them from its producers", "topic", loss.Topic, "since", loss.Since, "reason", loss.Reason)
+	filled, doubts := r.mend(ctx, loss.Since)
+	if ctx.Err() != nil {
+		return uuid.Nil, ctx.Err()
+	}
+	doubts = append(doubts, r.uncovered(loss, certain)...)
+	r.noteMend(id, len(doubts) == 0)
+	if len(doubts) == 0 {
+		r.log.InfoContext(ctx, "receiver has mended the loss", "topic", loss.Topic, "filled", filled)
+		return uuid.Nil, nil
+	}
+	loss.unmended = fmt.Sprintf("The receiver has filled in %d from its producers, but cannot mend the loss: %s", filled, strings.Join(doubts, "; "))
+	return r.recordLoss(ctx, loss)
+}
+
+// dated gives a loss its beginning, and reports whether nothing before that can be lost.
+func (r *Receiver) dated(loss Loss) (_ Loss, certain bool) {
+	s := r.State()
+	switch {
+	case !loss.Since.IsZero():
+		loss.Since = withMargin(loss.Since, s.JoinedAt)
+	case !s.CaughtUp.IsZero():
+		loss.Since = withMargin(s.CaughtUp, s.JoinedAt)
+	case s.Start.IsZero():
+		loss.Since = earliest(s.Since, time.Now())
+		return loss, false
+	}
+	loss.Since = latest(loss.Since, s.Start)
+	return loss, true
+}
+
+// withMargin moves the beginning of a span back, to allow for different clocks. That must not add what came before the consumer had joined.
+func withMargin(since, joined time.Time) time.Time {
+	if since.Before(joined) {
+		return since.Add(-skew)
+	}
+	return latest(since.Add(-skew), joined)
+}
+
+// uncovered says why the producers' logs may not have all of a loss.
+func (r *Receiver) uncovered(loss Loss, certain bool) (doubts []string) {
+	if !certain {
+		doubts = append(doubts, "messages from before the consumer's first run may be lost too")
+	}
+	topic := r.State().Unnamed
+	if loss.OneTopic {
+		topic = loss.Topic
+	}
+	if topic != "" && !r.isNamed(topic) {
+		doubts = append(doubts, fmt.Sprintf("none of its producers names the topic %q", topic))
+	}
+	return doubts
+}
+
+func (r *Receiver) isNamed(topic string) bool {
+	return slices.ContainsFunc(r.cfg.Producers, func(p Producer) bool { return p.sends(topic) })
+}
+
+// noteUnnamed remembers a topic that the consumer gets from elsewhere than its producers. A loss may include that one.
+func (r *Receiver) noteUnnamed(ctx context.Context, messages []outbox.Message) {
+	if len(r.cfg.Producers) == 0 {
+		return
+	}
+	at := slices.IndexFunc(messages, func(m outbox.Message) bool { return m.Type != frozen.UndecodableType && !r.isNamed(m.Topic) })
+	if at < 0 {
+		return
+	}
+	r.change(func(s *outbox.ReceiverState) {
+		if s.Unnamed == "" {
+			s.Unnamed = messages[at].Topic
+			r.log.WarnContext(ctx, "none of the consumer's producers names this topic, so it cannot mend every loss", "topic", s.Unnamed)
+		}
+	})
+}
+
+// noteMend remembers whether a loss was mended.
+func (r *Receiver) noteMend(id uuid.UUID, mended bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.mends) >= rememberedLosses {
+		clear(r.mends) // it only saves work
+	}
+	r.mends[id] = mended
+}
+
+// mend holds the receivers, and catches up with each producer. It returns the number of messages that it has stored, and
+// why some may still be missing.
+func (r *Receiver) mend(ctx context.Context, since time.Time) (filled int, doubts []string) {
+	h, err := hold.Take(ctx, r.outbox, r.gate)
+	if err != nil {
+		return 0, []string{r.wrap("hold the receivers", err).Error()}
+	}
+	defer h.Release(ctx)
+	deadline := time.Now().Add(mendPatience)
+	for i := range r.cfg.Producers {
+		from := &r.cfg.Producers[i]
+		for try := 1; ; try++ {
+			result, err := r.catchUp(ctx, h, from, CatchUpOptions{Since: since})
+			filled += result.Filled
+			mayPass := result.Unsettled > 0 || err != nil && !from.refuses(err)
+			if mayPass && time.Now().Before(deadline) && backoff.Sleep(ctx, backoff.Shared.Delay(try, time.Second, maxBackoff)) {
+				r.noteMending(ctx, try, err)
+				continue
+			}
+			doubts = append(doubts, mendDoubts(result, err)...)
+			break
+		}
+	}
+	return filled, doubts
+}
+
+// noteMending logs once why a mend waits.
+func (r *Receiver) noteMending(ctx context.Context, try int, err error) {
+	if try > 1 {
+		return
+	}
+	if err == nil {
+		err = errors.New("a relay has stopped before it settled its messages")
+	}
+	r.log.WarnContext(ctx, "receiver waits for a producer's log", "for", mendPatience, "error", err)
+}
+
+func mendDoubts(result CatchUpResult, err error) []string {
+	if err != nil {
+		return []string{err.Error()}
+	}
+	doubts := result.Doubts()
+	if result.LeftKeys > 0 {
+		doubts = append(doubts, fmt.Sprintf("keys that have newer messages already: %d", result.LeftKeys))
+	}
+	return doubts
+}
+
+// refuses reports whether only an operator can end an error of a catch-up.
+func (p *Producer) refuses(err error) bool {
+	return errors.Is(err, outbox.ErrNotReady) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, hold.ErrLost) || engine.Of(p.Outbox).SQL().Denied(err)
+}
