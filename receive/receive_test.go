@@ -267,7 +267,7 @@ func TestFailuresAndCountsAreReported(t *testing.T) {
 		t.Fatalf("got %+v, want one receiver with its failure", list)
 	}
 	list[0].Seen, list[0].Failure, list[0].Since = 0, "", time.Time{}
-	if want := (outbox.ReceiverState{Owner: "one", Consumer: "billing", Source: "the test", Stored: 1, Duplicates: 1, Waiting: -1}); list[0] != want {
+	if want := (outbox.ReceiverState{Owner: "one", Consumer: "billing", Source: "the test", Stored: 1, Duplicates: 1, Waiting: -1, Gate: "closed"}); list[0] != want {
 		t.Errorf("got %+v, want %+v", list[0], want)
 	}
 }
