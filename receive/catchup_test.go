@@ -16,6 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	_ "github.com/outbox-suite/outbox/internal/testing/goclock"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 )

@@ -10,6 +10,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/handling/hold"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	_ "github.com/outbox-suite/outbox/internal/testing/goclock"
 	"github.com/outbox-suite/outbox/outboxtest"
 )
 

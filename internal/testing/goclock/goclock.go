@@ -1,4 +1,5 @@
-package receive_test
+// Package goclock makes SQLite read Go's clock, so that a database follows a bubble's virtual time. Import it for that effect.
+package goclock
 
 import (
 	"database/sql/driver"
@@ -7,7 +8,6 @@ import (
 	"modernc.org/sqlite"
 )
 
-// The database reads Go's clock, so that it follows a bubble's virtual time.
 func init() {
 	sqlite.MustRegisterScalarFunction("unixepoch", 1, func(*sqlite.FunctionContext, []driver.Value) (driver.Value, error) {
 		return float64(time.Now().UnixMilli()) / 1000, nil
