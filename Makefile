@@ -51,9 +51,9 @@ suite: ## the conformance suite in a container: make suite ON=postgres:18
 conformance: ## the conformance suite at full size on every engine that is there
 	export OUTBOX_FULL=1; $(call go,test,-count=1 -timeout 60m -run Conformance -v)
 
-# .ci/run gets the same version from conda-forge, which saves building it. The linter's cache holds
+# The linter is built here, because one from an older Go cannot read this code. Its cache holds
 # absolute paths, so each folder has its own.
-LINT_VERSION := 2.12.2
+LINT_VERSION := 2.16.0
 LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINT_VERSION)
 LINTED := . test internal/testing/behavior/services
 lint: export GOLANGCI_LINT_CACHE = $(shell go env GOCACHE)/outbox-lint$(CURDIR)

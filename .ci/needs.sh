@@ -35,9 +35,6 @@ image() {
 # conda NAME PACKAGE...: installs programs in $tmp/NAME, in versions that Debian lacks.
 conda() { once "$1" micromamba create --yes --quiet --prefix "$tmp/$1" --channel conda-forge "${@:2}"; }
 
-# linters: gets ruff and golangci-lint into $tmp/linters.
-linters() { conda linters ruff=0.16.9 "golangci-lint=$(sed --quiet 's/^LINT_VERSION := //p' Makefile)"; }
-
 # once NAME COMMAND...: runs the command unless a step has done so, and keeps its output in $tmp/NAME.got.
 once() { [[ -e $tmp/$1.got ]] || in_turn downloads get "$@"; }
 

@@ -25,11 +25,11 @@ proving() { ENGINE=$1 plain "${@:2}" -short; }
 lint() {
 	local copy
 	copy=$(go env GOCACHE)/outbox-lint-copy
-	linters &&
+	conda ruff ruff=0.16.9 &&
 		RACE='' compile ./... ./test/... &&
-		"$tmp/linters/bin/ruff" check --no-cache --quiet &&
+		"$tmp/ruff/bin/ruff" check --no-cache --quiet &&
 		rm -rf "$copy" && cp --archive . "$copy" &&
-		make --silent --directory="$copy" lint verify LINT="$tmp/linters/bin/golangci-lint"
+		make --silent --directory="$copy" lint verify
 }
 
 # compile PACKAGE...: compiles the packages and their tests. Steps take turns, so that no two compile the same.
