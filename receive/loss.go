@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -21,48 +22,98 @@ import (
 // rememberedLosses is how many losses a receiver remembers, to count each once even if it has no notice of its own.
 const rememberedLosses = 1000
 
-// recordLoss stores a notice of the loss, even if the backlog is full. It counts and logs the loss if that is new.
-// It returns the notice's id.
+// recordLoss stores a notice of a loss that [Receiver.dated] has returned, even if the backlog is full. It counts and logs
+// the loss if that is new. It returns the notice's id.
 func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error) {
 	r.lossesBegun.Add(1)
 	defer r.lossesEnded.Add(1)
-	reason := fitValue(text.Clip(loss.Reason, 600))
-	if loss.Messages > 0 {
-		reason = fmt.Sprintf("%d lost: %s", loss.Messages, reason)
-	}
-	if loss.unmended != "" {
-		reason += ". " + fitValue(text.Clip(loss.unmended, 600))
-	}
-	lossID := loss.uuid()
-	noticeID := lossID
+	notice, store := r.noticeOf(loss), r.storeNotice
 	merged := r.State().Losses >= statusreport.MostLosses
 	if merged { // a consumer that is overrun again and again must not fill its outbox
-		noticeID = Loss{Topic: loss.Topic, ID: "more " + thisHour()}.uuid()
-		reason += "; further losses of this hour get no notice"
+		store = r.shareNotice
 	}
-	payload, _ := json.Marshal(map[string]int64{"messages": loss.Messages}) //nolint:errchkjson // numbers always encode
-	notice := outbox.Message{
-		ID: noticeID, Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: frozen.LostType,
-		Payload: payload, Headers: map[string]string{frozen.ReasonHeader: reason}, Delay: frozen.LossDelay,
-	}
-	fresh, err := r.writeWithRetry(ctx, []message{{Message: notice}}, position.Write{})
+	lossID := notice.ID
+	fresh, err := store(ctx, &notice)
 	if err != nil {
 		return uuid.Nil, r.wrap("record a loss", err)
 	}
 	r.change(func(s *outbox.ReceiverState) {
-		s.Losses = min(s.Losses+len(fresh), statusreport.MostLosses)
-		mayBeNew := len(fresh) > 0 || merged // a shared notice does not show whether this loss is new
+		if fresh {
+			s.Losses = min(s.Losses+1, statusreport.MostLosses)
+		}
+		mayBeNew := fresh || merged // a shared notice does not show whether this loss is new
 		if mayBeNew && !slices.Contains(r.lost, lossID) {
 			r.lost = lastN(append(r.lost, lossID), rememberedLosses)
 			s.Lost += max(loss.Messages, 0)
 		}
 	})
-	if len(fresh) == 0 {
-		return notice.ID, nil
+	if fresh {
+		r.log.ErrorContext(ctx, "messages are lost, or may be", "topic", notice.Topic, "span", notice.Span(), "reason", notice.Reason,
+			"remedy", notice.Advice(shell.Place{Flags: shell.Selector(r.outbox.Tables())}))
 	}
-	r.log.ErrorContext(ctx, "messages are lost, or may be", "topic", notice.Topic, "reason", reason,
-		"acknowledge", shell.Suggest("discard", "--id "+notice.ID.String()+shell.Selector(r.outbox.Tables())))
 	return notice.ID, nil
+}
+
+// noticeOf returns the loss's own notice.
+func (r *Receiver) noticeOf(loss Loss) statusreport.Loss {
+	notice := statusreport.Loss{
+		ID: loss.uuid(), Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), At: time.Now(), Reason: fitValue(text.Clip(loss.Reason, 600)),
+		LossFacts: statusreport.LossFacts{
+			Messages: loss.Messages, Since: loss.Since.UTC().Truncate(time.Millisecond), MaybeEarlier: loss.maybeEarlier, Outgoing: loss.outgoing,
+		},
+	}
+	if loss.Messages > 0 {
+		notice.Reason = fmt.Sprintf("%d lost: %s", loss.Messages, notice.Reason)
+	}
+	if loss.unmended != "" {
+		notice.Reason += ". " + fitValue(text.Clip(loss.unmended, 600))
+	}
+	if loss.OneTopic && notice.Topic == loss.Topic {
+		notice.ProducersTopic = r.producersTopic(loss.Topic)
+	}
+	return notice
+}
+
+// producersTopic returns a broker's topic without the prefix that its producer's relay adds, as far as the consumer knows that.
+func (r *Receiver) producersTopic(topic string) string {
+	for _, p := range r.cfg.Producers {
+		if own, ok := strings.CutPrefix(topic, p.TopicPrefix); ok && slices.Contains(p.Topics, own) {
+			return own
+		}
+	}
+	return topic
+}
+
+// storeNotice stores a notice, and reports whether its id is new.
+func (r *Receiver) storeNotice(ctx context.Context, notice *statusreport.Loss) (fresh bool, _ error) {
+	payload, err := json.Marshal(notice.LossFacts)
+	if err != nil {
+		return false, err
+	}
+	stored, err := r.writeWithRetry(ctx, []message{{Message: outbox.Message{
+		ID: notice.ID, Topic: notice.Topic, Type: frozen.LostType,
+		Payload: payload, Headers: map[string]string{frozen.ReasonHeader: notice.Reason}, Delay: frozen.LossDelay,
+	}}}, position.Write{})
+	return len(stored) > 0, err
+}
+
+// shareNotice is like storeNotice, but a topic's losses of one hour share an id. A loss gets the hour's next id if the open
+// notices all begin too late for it.
+func (r *Receiver) shareNotice(ctx context.Context, notice *statusreport.Loss) (fresh bool, _ error) {
+	r.mu.Lock()
+	repeated := slices.Contains(r.lost, notice.ID)
+	r.mu.Unlock()
+	notice.Reason += "; further losses of this hour get no notice unless they begin earlier"
+	for n, hour := 0, thisHour(); ; n++ {
+		notice.ID = Loss{Topic: notice.Topic, ID: fmt.Sprint("more ", hour, " ", n)}.uuid()
+		if fresh, err := r.storeNotice(ctx, notice); fresh || repeated || err != nil {
+			return fresh, err
+		}
+		open, err := r.outbox.Parked(ctx, outbox.Filter{IDs: []uuid.UUID{notice.ID}}, 0, 1)
+		if err != nil || len(open) > 0 && statusreport.LossOf(&open[0]).Covers(notice.LossFacts) {
+			return false, err
+		}
+	}
 }
 
 // uuid returns the id of the loss's own notice.

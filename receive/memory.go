@@ -62,7 +62,9 @@ type Loss struct {
 	// Reason says what has happened and how to prevent it, without secrets, keys or payloads. The notice adds how to recover.
 	Reason string
 
-	unmended string // why the receiver has not mended it
+	unmended     string // why the receiver has not mended it
+	maybeEarlier bool   // Since is only as far back as the receiver can see
+	outgoing     bool   // other consumers lack the messages
 }
 
 // MemoryOf returns the sink's memory. It looks through wrappers that have a method Unwrap() Sink. If it finds none, the

@@ -3,13 +3,17 @@ package receive_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -88,6 +92,64 @@ func TestManyLossesShareANotice(t *testing.T) {
 	if f.must(err); s.Scheduled < statusreport.MostLosses || s.Scheduled > n/2 || f.r.State().Lost != 2*n {
 		t.Errorf("got %d notices and %d lost messages, want about 20 and %d", s.Scheduled, f.r.State().Lost, 2*n)
 	}
+}
+
+func TestSharedNoticesKeepTheEarliestBeginning(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := start(t, receive.Config{})
+		began, n := time.Now(), 0
+		lose := func(hoursAgo time.Duration) {
+			n++
+			loss := receive.Loss{ID: fmt.Sprint(n), Topic: "orders", Since: began.Add(-hoursAgo * time.Hour)}
+			f.ask(func(ctx context.Context, m receive.Memory) error { return m.Lost(ctx, loss) })
+		}
+		shared := func() (hoursAgo []int, ids []uuid.UUID) {
+			notices, err := f.o.Parked(t.Context(), outbox.Filter{}, 0, 100)
+			f.must(err)
+			for _, notice := range notices[statusreport.MostLosses:] {
+				hoursAgo, ids = append(hoursAgo, int(began.Sub(statusreport.LossOf(&notice).Since).Hours())), append(ids, notice.ID)
+			}
+			return hoursAgo, ids
+		}
+		for range statusreport.MostLosses {
+			lose(1)
+		}
+		for _, hoursAgo := range []time.Duration{3, 2, 5, 4, 5, 3} {
+			lose(hoursAgo)
+		}
+		got, ids := shared()
+		if !slices.Equal(got, []int{3, 5}) {
+			t.Fatalf("the shared notices begin %v hours ago, want 3 and 5", got)
+		}
+
+		_, err := f.o.Discard(t.Context(), outbox.Filter{IDs: ids}, 0)
+		f.must(err)
+		lose(4)
+		if got, _ := shared(); !slices.Equal(got, []int{4}) {
+			t.Errorf("after an acknowledgement, the shared notices begin %v hours ago, want 4", got)
+		}
+	})
+}
+
+func TestNoticeGivesTheSpanAndTheCommand(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := start(t, receive.Config{})
+		f.join()
+		time.Sleep(time.Hour)
+		f.noticeLoss(receive.Loss{Topic: "orders", OneTopic: true, Since: time.Now().Add(-30 * time.Minute)})
+		want := []string{"from 2000-01-01T00:29:01Z to ", "outbox catch-up --from PRODUCER --topic orders --since 2000-01-01T00:29:01Z", "outbox verify ", "outbox discard "}
+		f.wantLoss(want...)
+		await.Text(t, f.log.String, want...)
+	})
+}
+
+func TestNoticeAdmitsAnUnknownBeginning(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := start(t, receive.Config{})
+		f.noticeLoss(receive.Loss{Topic: "queue"})
+		time.Sleep(time.Second) // for the first report
+		f.wantLoss("from 2000-01-01T00:00:00Z or earlier", "--topic TOPIC")
+	})
 }
 
 func TestPastOutlastsRestarts(t *testing.T) {

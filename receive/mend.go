@@ -66,7 +66,7 @@ func (r *Receiver) dated(loss Loss) (_ Loss, certain bool) {
 	case !s.CaughtUp.IsZero():
 		loss.Since = withMargin(s.CaughtUp, s.JoinedAt)
 	case s.Start.IsZero():
-		loss.Since = earliest(s.Since, time.Now())
+		loss.Since, loss.maybeEarlier = earliest(s.Since, time.Now()), true
 		return loss, false
 	}
 	loss.Since = latest(loss.Since, s.Start)

@@ -190,7 +190,8 @@ func (r *Receiver) reportGone(ctx context.Context, all []commit) ([]commit, erro
 	if err != nil {
 		return nil, err
 	}
-	span.id, err = r.recordLoss(ctx, span.loss(gone[0] == all[0]))
+	loss, _ := r.dated(span.loss(gone[0] == all[0]))
+	span.id, err = r.recordLoss(ctx, loss)
 	if err != nil {
 		return nil, err
 	}
@@ -201,12 +202,11 @@ func (r *Receiver) reportGone(ctx context.Context, all []commit) ([]commit, erro
 // loss describes the loss of the commits. If they include the oldest that the witness knows, earlier ones may be gone too.
 func (c commit) loss(oldest bool) Loss {
 	text := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
-	reason := fmt.Sprintf("the database has lost what this receiver stored from %s to %s, as in a failover or a restore. "+
-		"To get it back, run outbox replay --since %s on each producer's outbox, not on this one", text(c.first), text(c.last), text(c.sent.Add(-skew)))
+	reason := fmt.Sprintf("the database has lost what this receiver stored from %s to %s, as in a failover or a restore", text(c.first), text(c.last))
 	if oldest {
-		reason += " (the receiver knows no earlier commit: if the database went back further, replay from before that time)"
+		reason += ". The receiver knows no earlier commit, so the database may have gone back further"
 	}
-	return Loss{ID: fmt.Sprint("commits ", c.id, " ", c.last.UnixNano()), Reason: reason}
+	return Loss{ID: fmt.Sprint("commits ", c.id, " ", c.last.UnixNano()), Since: c.sent, Reason: reason, maybeEarlier: oldest}
 }
 
 // mergeOldest merges the older commits in pairs, until at most [maxCommits] are left.

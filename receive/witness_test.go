@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -29,8 +30,8 @@ func (f *fixture) wantLoss(parts ...string) {
 		f.t.Fatalf("got the losses %+v, want one", losses)
 	}
 	for _, part := range parts {
-		if !strings.Contains(losses[0].Reason, part) {
-			f.t.Errorf("the loss lacks %q: %s", part, losses[0].Reason)
+		if text := losses[0].Finding(shell.Place{}); !strings.Contains(text, part) {
+			f.t.Errorf("the loss lacks %q: %s", part, text)
 		}
 	}
 }
@@ -68,7 +69,7 @@ func TestLostCommitsAreReported(t *testing.T) {
 	}
 }
 
-func TestLostDirectDeliveriesNameTheirReplay(t *testing.T) {
+func TestLostDirectDeliveriesNameTheirCatchUp(t *testing.T) {
 	level.Gate(t, "commits over two thousand transactions")
 	bubble.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, o: outboxtest.New(t, outbox.Config{})}
@@ -86,7 +87,7 @@ func TestLostDirectDeliveriesNameTheirReplay(t *testing.T) {
 		time.Sleep(time.Minute + time.Second)
 		restore()
 		time.Sleep(time.Minute)
-		f.wantLoss("outbox replay --since 1999-12-31T22:59:00Z", "no earlier commit")
+		f.wantLoss("outbox catch-up --from PRODUCER --topic TOPIC --since 1999-12-31T22:59:00Z", "no earlier commit")
 	})
 }
 

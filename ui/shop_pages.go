@@ -72,7 +72,7 @@ func (r shopRow) Notes() (notes []template.HTML) {
 		advise("Stalled: " + c.Stall)
 	}
 	if len(c.Losses) > 0 {
-		advise("Lost: " + c.Losses[0].Text())
+		advise("Lost: " + c.Losses[0].Brief(r.Place))
 	}
 	if c.Notices() != "" {
 		advise("Scheduled " + c.Notices())

@@ -370,6 +370,7 @@ func TestSuggestedCommandsRun(t *testing.T) {
 	}
 	elsewhere := []string{
 		"skip", "reread", // they need a broker: package cutovertest
+		"catch", "verify", // they have blanks: TestNoticesCommandsRecover
 		"move", // TestMoveNamesWhatStaysBehind
 	}
 	for name, file := range built {

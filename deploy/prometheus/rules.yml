@@ -264,7 +264,7 @@ groups:
           severity: critical
         annotations:
           summary: Consumer {{ $labels.messaging_consumer_group_name }} has missed messages.
-          description: The alert ends when an operator acknowledges each loss that outbox status shows.
+          description: Run outbox status for the time span of each loss and its commands. Run outbox catch-up, check with outbox verify, and only then acknowledge the loss.
           runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxmessageslost
 
       - alert: OutboxLagGrows

@@ -369,7 +369,7 @@ tests:
           - exp_labels: { job: shop, messaging_consumer_group_name: billing, severity: critical }
             exp_annotations:
               summary: Consumer billing has missed messages.
-              description: The alert ends when an operator acknowledges each loss that outbox status shows.
+              description: Run outbox status for the time span of each loss and its commands. Run outbox catch-up, check with outbox verify, and only then acknowledge the loss.
               runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxmessageslost
       - { eval_time: 13m, alertname: OutboxMessagesLost, exp_alerts: [] }
 

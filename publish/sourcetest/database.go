@@ -67,7 +67,7 @@ func (d *database) startReceiver() (stop func()) {
 func (d *database) produce(n int) {
 	ms := d.t.messages(n*keys, keys)
 	for i := range ms {
-		// The times differ, so a replay that begins too late misses a message.
+		// The times differ, so a span that begins too late misses a message.
 		ms[i].CreatedAt = ms[i].CreatedAt.Add(time.Duration(len(d.published)) * time.Hour)
 		d.published = append(d.published, ms[i])
 	}

@@ -1,7 +1,6 @@
 package sourcetest
 
 import (
-	"regexp"
 	"slices"
 	"time"
 
@@ -12,7 +11,7 @@ import (
 var receiverChecks = []check{
 	{
 		name:    "Receiver/RestoreWhileBusy",
-		promise: "when a busy receiver's database goes back, all messages return in order, or a notice names the replay that brings them back",
+		promise: "when a busy receiver's database goes back, all messages return in order, or a notice names a span that has them",
 		run:     func(t *trial) { receiverIsRestored(t, 2) },
 	},
 	{
@@ -44,8 +43,8 @@ func receiverIsRestored(t *trial, traffic int) {
 	d.produce(traffic)
 	t.await("a repair, or a notice of the loss", func() bool { return d.hasAll() || len(d.notices()) > 0 })
 	if len(d.notices()) > 0 && !d.hasPositions() {
-		d.replay(d.notices()[0].Reason)
-		d.awaitAll("after the replay that the notice names")
+		d.sendAgain(d.notices()[0].Since)
+		d.awaitAll("of the span that the notice names")
 		return
 	}
 	d.produce(1)
@@ -54,16 +53,11 @@ func receiverIsRestored(t *trial, traffic int) {
 	d.checkSound()
 }
 
-var replayAdvice = regexp.MustCompile(`from \S+Z to \S+Z.*outbox replay --since (\S+Z)`)
-
-// replay does what a notice tells the operator to do.
-func (d *database) replay(reason string) {
-	advice := replayAdvice.FindStringSubmatch(reason)
-	if advice == nil {
-		d.t.Fatalf("a notice lacks the time span or the replay: %s", reason)
+// sendAgain stands in for a catch-up, since these messages have no producer's log.
+func (d *database) sendAgain(since time.Time) {
+	if since.IsZero() {
+		d.t.Fatalf("a notice lacks the time span")
 	}
-	since, err := time.Parse(time.RFC3339, advice[1])
-	d.t.Must(err, "read the time of the replay")
 	again := slices.DeleteFunc(slices.Clone(d.published), func(m relay.Message) bool { return m.CreatedAt.Before(since) })
 	for i := range again {
 		again[i].Replay++

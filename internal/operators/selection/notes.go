@@ -33,8 +33,8 @@ const nameLoss = "name it with --id or --type " + frozen.LostType
 
 // WaitingNotes returns the notes of a requeue or a discard.
 func (c *Counts) WaitingNotes() (notes Notes) {
-	notes.Count(c.Losses, "notice", "this takes %s of a loss, and ends that alarm; the lost messages do not come back")
-	notes.Count(c.Spared.Losses, "notice", "this spares %s of a loss: to acknowledge a loss, discard its notice, and "+nameLoss)
+	notes.Count(c.Losses, "notice", "this takes %s of a loss, and ends that alarm; the lost messages come back only with outbox catch-up, so run that and outbox verify first")
+	notes.Count(c.Spared.Losses, "notice", "this spares %s of a loss: once you have caught up and verified, discard the notice, and "+nameLoss)
 	notes.Count(c.Spared.Erased, "erased message", "this leaves out %s, whose content is gone: only a discard helps")
 	notes.Count(c.Spared.Final, "oversized or refused message", "this leaves out %s, which neither a requeue nor an edit can help: "+frozen.FinalAdvice)
 	notes.Count(c.OtherParts, "further part", "this also takes %s, because an oversized message is discarded whole")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -18,10 +20,30 @@ import (
 type Loss struct {
 	ID    uuid.UUID `json:"id"`
 	Topic string    `json:"topic"`
-	At    time.Time `json:"at"`
+	// At is when the receiver has noticed the loss.
+	At time.Time `json:"at"`
+	LossFacts
+	Reason string `json:"reason"`
+}
+
+// LossFacts are the payload of a notice. Up to 0.8.0, that had only Messages.
+type LossFacts struct {
 	// Messages is 0 if their number is unknown.
-	Messages int64  `json:"messages"`
-	Reason   string `json:"reason"`
+	Messages int64 `json:"messages"`
+	// Since is when the loss begins, with a margin for clocks. It is zero if that is unknown.
+	Since time.Time `json:"since,omitzero"`
+	// MaybeEarlier says that Since is only as far back as the receiver can see.
+	MaybeEarlier bool `json:"maybe_earlier,omitempty"`
+	// ProducersTopic is the one topic to catch up with. It is empty if there may be several.
+	ProducersTopic string `json:"producers_topic,omitempty"`
+	// Outgoing says that other consumers lack the messages, and that this outbox has them.
+	Outgoing bool `json:"outgoing,omitempty"`
+}
+
+// Covers reports whether the recovery from f's loss is one from the other loss too.
+func (f LossFacts) Covers(other LossFacts) bool {
+	inSpan := !f.Since.IsZero() && !f.Since.After(other.Since) && (f.MaybeEarlier || !other.MaybeEarlier)
+	return inSpan && f.ProducersTopic == other.ProducersTopic && f.Outgoing == other.Outgoing
 }
 
 // MostLosses is the most losses that are listed.
@@ -34,12 +56,43 @@ func ReadLosses(ctx context.Context, o *outbox.Outbox, counts outbox.Stats) ([]L
 	}
 	notices, err := lookout.Losses(ctx, o, o.DB(), MostLosses)
 	losses := make([]Loss, len(notices))
-	for i, n := range notices {
-		var headers map[string]string
-		_, _ = json.Unmarshal(n.Payload, &losses[i]), json.Unmarshal([]byte(n.Headers), &headers) // a damaged notice still shows
-		losses[i] = Loss{n.ID, n.Topic, n.CreatedAt, losses[i].Messages, headers[frozen.ReasonHeader]}
+	for i := range notices {
+		losses[i] = LossOf(&notices[i])
 	}
 	return losses, err
+}
+
+// LossOf reads a notice. A damaged one still shows.
+func LossOf(notice *outbox.Parked) Loss {
+	l := Loss{ID: notice.ID, Topic: notice.Topic, At: notice.CreatedAt}
+	var headers map[string]string
+	_, _ = json.Unmarshal(notice.Payload, &l.LossFacts), json.Unmarshal([]byte(notice.Headers), &headers)
+	l.Reason = headers[frozen.ReasonHeader]
+	if l.Since.IsZero() {
+		l.dropReplay()
+	}
+	return l
+}
+
+// LossReason returns the reason in a notice's headers.
+func LossReason(headers map[string]string) string {
+	l := Loss{Reason: headers[frozen.ReasonHeader]}
+	l.dropReplay()
+	return l.Reason
+}
+
+// oldAdvice matches the end of a reason as releases up to 0.8.0 stored it. A replay sets keys back, and reaches every consumer.
+var oldAdvice = regexp.MustCompile(`(?:^|[.;] )[^.;]*?outbox replay(?: --since (\d[\d:T-]+Z))?.*`)
+
+// dropReplay takes the advice to replay out of an old notice, and keeps its time.
+func (l *Loss) dropReplay() {
+	found := oldAdvice.FindStringSubmatch(l.Reason)
+	if found == nil {
+		return
+	}
+	l.Reason = strings.TrimSuffix(l.Reason, found[0])
+	l.Since, _ = time.Parse(time.RFC3339, found[1]) // it stays zero if the advice has none
+	l.MaybeEarlier = strings.Contains(found[0], "no earlier commit")
 }
 
 // Notices says how many of the scheduled messages are notices of losses. It is empty if none is.
@@ -56,13 +109,75 @@ func (c Consumer) Notices() string {
 	}
 }
 
-// Text describes the loss. A command in its reason is for the producers, so it must not get the consumer's flags.
-func (l Loss) Text() string {
-	reason := shell.Mention(l.Reason)
-	return fmt.Sprintf("messages of %q are missing, or may be, as of %s: %s", l.Topic, l.At.UTC().Format(time.RFC3339), reason)
+// Span says when the lost messages were published.
+func (l Loss) Span() string {
+	until := " to " + l.At.UTC().Format(time.RFC3339)
+	if l.Since.IsZero() {
+		return "from an unknown time" + until
+	}
+	from := "from " + l.Since.UTC().Format(time.RFC3339)
+	if l.MaybeEarlier {
+		from += " or earlier"
+	}
+	return from + until
 }
 
-// Finding describes the loss and how to acknowledge it.
-func (l Loss) Finding() string {
-	return fmt.Sprintf("%s; to acknowledge this, run %s", l.Text(), shell.Suggest("discard", "--id "+l.ID.String()))
+// Recovery holds the steps after a loss, in their order.
+type Recovery struct{ CatchUp, Verify, Acknowledge shell.Command }
+
+// Recovery returns the steps for the consumer at place.
+func (l Loss) Recovery(place shell.Place) Recovery {
+	flags, blanks, consumer := "--from PRODUCER", []string{"PRODUCER"}, place
+	fill := func(flag, value, blank string) {
+		if value == "" {
+			value, blanks = blank, append(blanks, blank)
+		}
+		flags += " " + flag + " " + value
+	}
+	if l.Outgoing {
+		consumer = shell.Place{}
+		fill("--to", "", "CONSUMER")
+	}
+	var topic, since string
+	if l.ProducersTopic != "" {
+		topic = shell.Quote(l.ProducersTopic)
+	}
+	if !l.Since.IsZero() {
+		since = l.Since.UTC().Format(time.RFC3339Nano) // a rounded time could be from before the consumer had joined
+	}
+	fill("--topic", topic, "TOPIC")
+	fill("--since", since, "TIME")
+	return Recovery{
+		CatchUp:     consumer.Command("catch-up", flags, blanks...),
+		Verify:      consumer.Command("verify", flags, blanks...),
+		Acknowledge: place.After("discard --id " + l.ID.String()),
+	}
 }
+
+// Advice says how the consumer at place recovers.
+func (l Loss) Advice(place shell.Place) string {
+	steps := l.Recovery(place)
+	earlier := ""
+	if l.MaybeEarlier {
+		earlier = " Give an earlier time if older messages may be missing."
+	}
+	return fmt.Sprintf("To get them back, run %s for each producer, with its own names for the topics.%s Check the result with %s. Only then acknowledge the loss with %s",
+		steps.CatchUp, earlier, steps.Verify, steps.Acknowledge)
+}
+
+// Text describes the loss. A command in its reason is not for the consumer, so it must not get the consumer's flags.
+func (l Loss) Text() string {
+	text := fmt.Sprintf("messages of %q %s are missing, or may be", l.Topic, l.Span())
+	if l.Reason == "" {
+		return text
+	}
+	return text + ": " + shell.Mention(l.Reason)
+}
+
+// Brief is like [Loss.Finding] with only the first step, for a list of outboxes.
+func (l Loss) Brief(place shell.Place) string {
+	return fmt.Sprintf("%s. Begin with %s", l.Text(), l.Recovery(place).CatchUp)
+}
+
+// Finding describes the loss, and how the consumer at place recovers.
+func (l Loss) Finding(place shell.Place) string { return l.Text() + ". " + l.Advice(place) }

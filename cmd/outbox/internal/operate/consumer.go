@@ -13,14 +13,22 @@ import (
 type consumerReport struct {
 	Name string `json:"name"`
 	// InBroker is nil if no receiver knows it.
-	InBroker    *int64              `json:"in_broker"`
-	Stored      int64               `json:"stored"`
-	Duplicates  int64               `json:"duplicates"`
-	Undecodable int64               `json:"undecodable"`
-	Stalled     string              `json:"stalled,omitempty"`
-	AtLimit     string              `json:"at_limit,omitempty"`
-	Losses      []statusreport.Loss `json:"losses,omitempty"`
-	Receivers   []receiverReport    `json:"receivers"`
+	InBroker    *int64           `json:"in_broker"`
+	Stored      int64            `json:"stored"`
+	Duplicates  int64            `json:"duplicates"`
+	Undecodable int64            `json:"undecodable"`
+	Stalled     string           `json:"stalled,omitempty"`
+	AtLimit     string           `json:"at_limit,omitempty"`
+	Losses      []lossReport     `json:"losses,omitempty"`
+	Receivers   []receiverReport `json:"receivers"`
+}
+
+// lossReport is a loss with the commands that recover from it.
+type lossReport struct {
+	statusreport.Loss
+	CatchUp     string `json:"catch_up"`
+	Verify      string `json:"verify"`
+	Acknowledge string `json:"acknowledge"`
 }
 
 type receiverReport struct {
@@ -36,11 +44,15 @@ type receiverReport struct {
 }
 
 // consumerJSON returns nil for an outbox without receivers.
-func consumerJSON(c statusreport.Consumer) *consumerReport {
+func consumerJSON(c statusreport.Consumer, place shell.Place) *consumerReport {
 	if !c.Exists() {
 		return nil
 	}
-	report := &consumerReport{Name: c.Name, Stored: c.Stored, Duplicates: c.Duplicates, Undecodable: c.Undecodable, Stalled: c.Stall, AtLimit: c.AtLimit, Losses: c.Losses}
+	report := &consumerReport{Name: c.Name, Stored: c.Stored, Duplicates: c.Duplicates, Undecodable: c.Undecodable, Stalled: c.Stall, AtLimit: c.AtLimit}
+	for _, loss := range c.Losses {
+		steps := loss.Recovery(place)
+		report.Losses = append(report.Losses, lossReport{loss, steps.CatchUp.Line, steps.Verify.Line, steps.Acknowledge.Line})
+	}
 	if c.Waiting >= 0 {
 		report.InBroker = &c.Waiting
 	}
@@ -92,7 +104,7 @@ func consumerRows(c statusreport.Consumer, s counted, place shell.Place) [][]str
 		rows = append(rows, []string{"STALLED", cli.Escaped(place.Address(c.Stall))})
 	}
 	for _, loss := range c.Losses {
-		rows = append(rows, []string{"LOST", cli.Escaped(place.Address(loss.Finding()))})
+		rows = append(rows, []string{"LOST", cli.Escaped(loss.Finding(place))})
 	}
 	return rows
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
@@ -184,7 +183,7 @@ func keyText(key sql.Null[string]) string {
 
 // lossText returns the reason to print for the notice of a loss.
 func lossText(headers map[string]string) string {
-	return strings.TrimSpace("(notice of a loss) " + headers[frozen.ReasonHeader])
+	return strings.TrimSpace("(notice of a loss) " + statusreport.LossReason(headers))
 }
 
 // dueText formats a due time for a table. A dash means none.

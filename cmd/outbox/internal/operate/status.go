@@ -289,7 +289,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		Warnings:  append(controlWarnings(o, controls), statusreport.Warnings(ctx, o.Outbox, o.Found)...),
 		Advice:    []string{},
 		Published: recent, TenantBacklogs: len(controls.Backlogs), RetryInTurn: statusreport.ReadInTurn(ctx, o.Outbox, s.Stats),
-		Consumer: consumerJSON(consumer), ReceiversError: consumer.Unknown,
+		Consumer: consumerJSON(consumer, o.Place()), ReceiversError: consumer.Unknown,
 		controlsReport: controlsJSON(controls),
 	}
 	words := statusreport.ReadWords(ctx, o.Outbox, consumer)
@@ -392,7 +392,7 @@ func (r *statusReport) cells(o *database.Opened, s counted, c statusreport.Consu
 		notes = append(notes, o.Address(c.Stall))
 	}
 	if len(c.Losses) > 0 {
-		notes = append(notes, c.Losses[0].Text(), "scheduled "+c.Notices())
+		notes = append(notes, c.Losses[0].Brief(o.Place()), "scheduled "+c.Notices())
 	}
 	note := cmp.Or(cli.Escaped(strings.Join(notes, "; ")), "-")
 	return []string{s.text(r.Ready), cli.Age(s.waits.Oldest().Age), s.text(r.Scheduled), s.text(r.Retry), s.text(r.Held), s.text(r.Dead), relays, note}
