@@ -9,6 +9,9 @@ import (
 // receivers, so that a message is stored once even if it comes by two ways.
 const Receipts = "outbox.received"
 
+// FlagPrefix begins the id of the inbox's record which shows that a handler has not finished; see consumer/early.go. It sorts after all ids.
+const FlagPrefix = "unfinished "
+
 // ConsumerNames returns the consumer names under which the inbox may have a received message: [Receipts], and then those of
 // a handler's record, which may replace the receipt. A search in this order misses no replacement.
 //

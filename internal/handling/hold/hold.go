@@ -81,6 +81,12 @@ func Take(ctx context.Context, o *outbox.Outbox, own *Gate) (*Hold, error) {
 	}
 }
 
+// Held reports whether there is a hold. Unlike a receiver, it leaves one that is abandoned.
+func Held(ctx context.Context, o *outbox.Outbox) (bool, error) {
+	entries, err := engine.Of(o).Entries(ctx, o.DB(), kind)
+	return len(entries) > 0, err
+}
+
 // enter writes the entry, once there is no other.
 func (h *Hold) enter(ctx context.Context) error {
 	var other watcher

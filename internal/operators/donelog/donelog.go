@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
 // An Entry is a message without its content. Its Seq is its place in its key, which a replay does not change.
@@ -31,11 +32,12 @@ type Log struct {
 	// Page is the most rows in one read. Tests make it smaller.
 	Page int
 
-	engine  *engine.Engine
-	db      dialect.DB
-	tables  *sqlrepair.Tables
-	lag     time.Duration // how far the database's clock is behind ours
-	stalled map[int]bool
+	engine   *engine.Engine
+	db       dialect.DB
+	tables   *sqlrepair.Tables
+	lag      time.Duration // how far the database's clock is behind ours
+	openedAt time.Time     // Opened by our clock, or a little later
+	stalled  map[int]bool
 
 	reads, lookups batchsize.Size
 }
@@ -63,7 +65,7 @@ func Open(ctx context.Context, e *engine.Engine, db dialect.DB) (*Log, error) {
 		}
 		asked := time.Now()
 		now, err := l.tables.Now(ctx)
-		l.Opened, l.lag = now, asked.Sub(time.UnixMicro(now))
+		l.Opened, l.openedAt, l.lag = now, time.Now(), asked.Sub(time.UnixMicro(now))
 		return err
 	})
 	if err != nil {
@@ -81,6 +83,32 @@ func (l *Log) From(since time.Time) int64 {
 		since = since.Add(-l.lag)
 	}
 	return max(since.UnixMicro(), 0)
+}
+
+// Through is like From for the end of a span, which includes that time. If the database's clock is ahead, the span ends later.
+func (l *Log) Through(until time.Time) int64 {
+	switch {
+	case until.IsZero():
+		return 0
+	case l.lag < -inStep:
+		until = until.Add(-l.lag)
+	}
+	return max(until.UnixMicro(), 0) + 1
+}
+
+// Latest returns a time on our clock by which a done entry was published. It goes by the entry's age, so the clocks may differ.
+func (l *Log) Latest(e *Entry) time.Time {
+	at := l.openedAt.Add(time.Duration(e.At-l.Opened) * time.Microsecond)
+	if at.After(time.Now().Add(inStep)) { // the clock was set back before the log was opened
+		return l.openedAt
+	}
+	return at
+}
+
+// Destination returns the kinds of broker that the relays publish to, as far as they have stored them.
+func (l *Log) Destination(ctx context.Context) (control.Brokers, error) {
+	settings, err := control.ReadSettings(ctx, l.engine, l.db)
+	return settings.Destination, err
 }
 
 // read runs do within the timeout, and again after a conflict.

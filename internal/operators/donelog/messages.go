@@ -64,3 +64,32 @@ func merge(a, b dialect.Parked) dialect.Parked {
 	}
 	return a
 }
+
+// WithHeaders returns the entries that have all the headers, which an erased one has not. It reuses the page.
+func (l *Log) WithHeaders(ctx context.Context, page []Entry, headers map[string]string) ([]Entry, error) {
+	if len(headers) == 0 || len(page) == 0 {
+		return page, nil
+	}
+	ids := make([][16]byte, len(page))
+	for i := range page {
+		ids[i] = page[i].ID
+	}
+	tables := []dialect.Table{dialect.DoneTable}
+	if page[0].Pos == 0 {
+		tables = []dialect.Table{dialect.ReadyTable, dialect.ParkedTable, dialect.DoneTable}
+	}
+	has := make(map[[16]byte]bool)
+	for _, table := range tables {
+		err := l.lookUp(ctx, ids, func(ctx context.Context, part [][16]byte) error {
+			rows, err := l.tables.Checking(headers).Lookup(ctx, table, dialect.Filter{IDs: part})
+			for i := range rows {
+				has[rows[i].ID] = has[rows[i].ID] || rows[i].HasHeaders
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return slices.DeleteFunc(page, func(e Entry) bool { return !has[e.ID] }), nil
+}

@@ -3,6 +3,8 @@ package donelog
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/engines/engine"
@@ -70,3 +72,6 @@ func (l *Log) leases(ctx context.Context) (leases []sqlrepair.Lease, err error) 
 
 // Stalled reports whether a waiting message may have been published by a relay that has stopped without settling it.
 func (l *Log) Stalled(e *Entry) bool { return e.Pos == 0 && l.stalled[e.Lane] }
+
+// AnyStalled reports whether any lane is stalled.
+func (l *Log) AnyStalled() bool { return slices.Contains(slices.Collect(maps.Values(l.stalled)), true) }

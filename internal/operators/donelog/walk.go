@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 )
 
@@ -56,8 +57,7 @@ func (l *Log) walk(ctx context.Context, part, span Span, keep func(*Entry) bool,
 //
 // Messages move from ready to parked to done. So Waiting and then [Log.Walk] miss none, but may both have one.
 func (l *Log) Waiting(ctx context.Context, visit func([]Entry) error) error {
-	var after int64
-	visitRows := func(rows []sqlrepair.Row) error {
+	return l.backlog(ctx, func(rows []sqlrepair.Row) error {
 		var page []Entry
 		for i := range rows {
 			if r := &rows[i]; r.State != dialect.Scheduled {
@@ -69,7 +69,16 @@ func (l *Log) Waiting(ctx context.Context, visit func([]Entry) error) error {
 			return err
 		}
 		return visit(page)
-	}
+	})
+}
+
+// Backlog passes the ready and then the parked rows of any outbox to visit, in pages of a size.
+func Backlog(ctx context.Context, e *engine.Engine, tables *sqlrepair.Tables, page int, visit func([]sqlrepair.Row) error) error {
+	return (&Log{Page: page, engine: e, tables: tables}).backlog(ctx, visit)
+}
+
+func (l *Log) backlog(ctx context.Context, visitRows func([]sqlrepair.Row) error) error {
+	var after int64
 	var heads []sqlrepair.Head
 	err := l.read(ctx, func(ctx context.Context) (err error) {
 		heads, err = l.tables.Heads(ctx)

@@ -1,7 +1,10 @@
 // Package reception says what a consumer has received, to someone who compares that with a producer's log. It only reads.
+//
+// fates.go says what has become of those messages, and sources.go how far the receivers have read.
 package reception
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"slices"
@@ -10,7 +13,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
@@ -97,33 +99,32 @@ func (c *Consumer) Has(ctx context.Context, ids [][16]byte) (map[[16]byte]bool, 
 // DeadID returns the id under which a receiver keeps a message that it has refused, such as an oversized one.
 func DeadID(id [16]byte) uuid.UUID { return uuid.NewSHA1(id, nil) }
 
-// Recorded reports which of the ids the inbox has under a name.
+// Recorded returns those of the ids that the inbox has under a name.
 func (c *Consumer) Recorded(ctx context.Context, name string, ids []uuid.UUID) (map[uuid.UUID]bool, error) {
-	recorded := make(map[uuid.UUID]bool, len(ids))
-	left := slices.Compact(slices.Sorted(slices.Values(uuid.UUIDs(ids).Strings())))
-	for len(left) > 0 {
-		err := c.size.Do(ctx, c.engine, min(len(left), dialect.MaxList), func(n int) error {
-			var found []bool
-			err := batchsize.Insist(ctx, c.engine.Dialect, func() error {
-				return c.engine.SQL().Read(ctx, c.box.DB(), func(tx *sql.Tx) (err error) {
-					found, err = c.engine.RecordedAll(ctx, tx, name, left[:n])
-					return err
-				})
-			})
-			if err != nil {
-				return err
-			}
-			for i, id := range left[:n] {
-				recorded[uuid.MustParse(id)] = found[i]
-			}
-			left = left[n:]
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
+	return c.recordedAs(ctx, name, "", ids)
+}
+
+// recordedAs is like Recorded for records that have a prefix before the id.
+func (c *Consumer) recordedAs(ctx context.Context, name, prefix string, ids []uuid.UUID) (map[uuid.UUID]bool, error) {
+	ids = slices.Clone(ids)
+	slices.SortFunc(ids, func(a, b uuid.UUID) int { return bytes.Compare(a[:], b[:]) }) // as their texts sort
+	ids = slices.Compact(ids)
+	texts := make([]string, len(ids))
+	for i, id := range ids {
+		texts[i] = prefix + id.String()
 	}
-	return recorded, nil
+	recorded := make(map[uuid.UUID]bool, len(ids))
+	return recorded, c.inParts(ctx, len(ids), func(from, to int) error {
+		return c.engine.SQL().Read(ctx, c.box.DB(), func(tx *sql.Tx) error {
+			found, err := c.engine.RecordedAll(ctx, tx, name, texts[from:to])
+			for i := 0; i < len(found) && err == nil; i++ {
+				if found[i] {
+					recorded[ids[from+i]] = true
+				}
+			}
+			return err
+		})
+	})
 }
 
 // youngest is the age up to which no inbox is purged, with an hour to spare for clocks.

@@ -27,7 +27,7 @@ func (t *Tables) judgeHeaders(r *Row, stored []byte) {
 	var headers map[string]string
 	// Erased headers give none. If a value is not a string, the others still count.
 	_ = json.Unmarshal(stored, &headers)
-	r.Letter = frozen.ReadLetter(r.Type, headers)
+	r.Letter, r.ReplayOf = frozen.ReadLetter(r.Type, headers), headers[frozen.ReplayOfHeader]
 	r.HasHeaders = len(t.headers) > 0 && hasHeaders(headers, t.headers)
 	if !r.HasHeaders {
 		r.NearHeaders = nearHeaders(headers, t.headers)

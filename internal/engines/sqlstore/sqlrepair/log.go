@@ -3,6 +3,7 @@ package sqlrepair
 import (
 	"context"
 	"database/sql"
+	"slices"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -83,6 +84,26 @@ func (t *Tables) OldestRecord(ctx context.Context) (at sql.Null[int64], err erro
 func (t *Tables) HasProgress(ctx context.Context) (bool, error) {
 	rows, err := sqlstore.List(ctx, t.db, t.e.Read, sqlstore.One[int64], t.e.Expand(t.limited("key_hash FROM {progress}", 1)))
 	return len(rows) > 0, err
+}
+
+// Consumers returns the first and the last consumer's name in the inbox, and on request those in the progress table. They are sorted and distinct.
+func (t *Tables) Consumers(ctx context.Context, progress bool) (names []string, _ error) {
+	tables := []string{"{inbox}"}
+	if progress {
+		tables = append(tables, "{progress}")
+	}
+	for _, table := range tables {
+		for _, order := range []string{"", " DESC"} {
+			query := t.limited("c.consumer FROM "+table+" c ORDER BY c.consumer"+order, 1)
+			found, err := sqlstore.List(ctx, t.db, t.e.Read, sqlstore.One[string], t.e.Expand(query))
+			if err != nil {
+				return nil, err
+			}
+			names = append(names, found...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
 }
 
 // A Lease is a lane's row. Its times are Unix microseconds.
