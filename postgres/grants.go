@@ -29,7 +29,7 @@ func (s *store) tableGrants(to sqlstore.Grantees) string {
 	if s.tables.Schema != "" {
 		schema = "{schema}."
 		usage = "\n-- Every role needs this to find the tables.\n" +
-			s.name("GRANT USAGE ON SCHEMA {schema} TO ") + to.Of(sqlstore.Roles...) + ";\n"
+			s.name("GRANT USAGE ON SCHEMA {schema} TO ") + to.Of(to.Roles()...) + ";\n"
 	}
 	// The server names the sequence of an identity after its table and column.
 	return to.Fill(strings.ReplaceAll(text, "{sequence:", schema+"{name:"), s.name) + usage

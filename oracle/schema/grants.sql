@@ -60,3 +60,11 @@ GRANT SELECT, INSERT, DELETE ON {inbox} TO outbox_consumer;
 GRANT SELECT, INSERT, DELETE ON {receiver} TO outbox_consumer;
 -- Only with revisions.
 GRANT SELECT, INSERT, UPDATE ON {progress} TO outbox_consumer;
+
+-- reader: catch-up, verify, and a consumer that mends its losses. It can read the messages of every topic.
+GRANT SELECT ON {meta} TO outbox_reader;
+GRANT SELECT ON {ready} TO outbox_reader;
+GRANT SELECT ON {parked} TO outbox_reader;
+GRANT SELECT ON {done} TO outbox_reader;
+GRANT SELECT ON {lane} TO outbox_reader;
+GRANT SELECT ON {control} TO outbox_reader;

@@ -49,3 +49,6 @@ GRANT SELECT, INSERT, UPDATE (recorded_at), DELETE ON {inbox} TO outbox_consumer
 GRANT SELECT, INSERT, UPDATE, DELETE ON {receiver} TO outbox_consumer;
 -- Only with revisions.
 GRANT SELECT, INSERT, UPDATE ON {progress} TO outbox_consumer;
+
+-- reader: catch-up, verify, and a consumer that mends its losses. It can read the messages of every topic.
+GRANT SELECT ON {meta}, {ready}, {parked}, {done}, {lane}, {control} TO outbox_reader;

@@ -20,10 +20,11 @@ const (
 	Relay Role = iota
 	Operator
 	Consumer
+	Reader
 	roles
 )
 
-func (r Role) String() string { return [roles]string{"relay", "operator", "consumer"}[r] }
+func (r Role) String() string { return [roles]string{"relay", "operator", "consumer", "reader"}[r] }
 
 // probeTimeout keeps a locked table from holding up a program that may not need it.
 const probeTimeout = 3 * time.Second
@@ -44,8 +45,12 @@ func (e *Engine) Require(ctx context.Context, db dialect.DB, roles ...Role) erro
 		}
 		lacking, answered := e.probe(ctx, db, e.Granter.Privileges(role.String()))
 		if lacking != nil {
-			return fmt.Errorf("%w: the user lacks %s on table %q, which the %s role needs: apply the output of `outbox schema --grants%s`, with the same role flags as before",
-				ErrNotReady, lacking.Verb, sqlstore.Bare(lacking.Table, g.tables), role, g.flags)
+			more := ""
+			if role == Reader {
+				more = ", and with this user as --reader-role"
+			}
+			return fmt.Errorf("%w: the user lacks %s on table %q, which the %s role needs: apply the output of `outbox schema --grants%s`, with the same role flags as before%s",
+				ErrNotReady, lacking.Verb, sqlstore.Bare(lacking.Table, g.tables), role, g.flags, more)
 		}
 		g.granted[role].Store(answered)
 	}

@@ -15,6 +15,9 @@ import (
 // Roles lists the roles that get grants.
 var Roles = []string{"producer", "relay", "operator", "consumer"}
 
+// ReaderRole is a fifth role. It gets grants only if it is named, since most outboxes have no reader, and no such role exists there.
+const ReaderRole = "reader"
+
 // Grantees maps roles to their quoted names. A role that is missing has its default name.
 type Grantees map[string]string
 
@@ -39,7 +42,7 @@ func Grants(o dialect.GrantOptions, quote func(string) (string, error), tables f
 // newGrantees checks and quotes [dialect.GrantOptions.Names]. quote adds the engine's own checks.
 func newGrantees(names map[string]string, quote func(string) (string, error)) (Grantees, error) {
 	g := Grantees{}
-	for _, role := range Roles {
+	for _, role := range append(slices.Clone(Roles), ReaderRole) {
 		name, ok := names[role]
 		if !ok {
 			continue
@@ -79,6 +82,14 @@ func CheckGrantee(name string, limit int, forbidden ...string) error {
 	return nil
 }
 
+// Roles returns the roles that the script has.
+func (g Grantees) Roles() []string {
+	if g[ReaderRole] == "" {
+		return Roles
+	}
+	return append(slices.Clone(Roles), ReaderRole)
+}
+
 // Of returns the distinct names of roles, separated by commas.
 func (g Grantees) Of(roles ...string) string {
 	var names []string
@@ -92,7 +103,11 @@ func (g Grantees) Of(roles ...string) string {
 
 // Fill renders an engine's grants.sql, whose statements are lines that end with " TO outbox_ROLE;". It fills in
 // tables and grantees separately, because the name of either may look like the other's placeholder.
+// The reader's statements come last.
 func (g Grantees) Fill(script string, expand func(string) string) string {
+	if g[ReaderRole] == "" {
+		script, _, _ = strings.Cut(script, "\n-- "+ReaderRole+":")
+	}
 	var b strings.Builder
 	for line := range strings.Lines(script) {
 		grant, role, found := strings.Cut(line, " TO outbox_")

@@ -10,6 +10,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
+const readerFlag = sqlstore.ReaderRole + "-role"
+
 // grantFlags holds the flags that go with schema --grants.
 type grantFlags struct {
 	plain bool
@@ -23,6 +25,7 @@ func (g *grantFlags) define(fs *flag.FlagSet) {
 	for _, role := range sqlstore.Roles {
 		g.defineName(fs, role+"-role", "the `name` of the "+role+"'s user or role; default: --role, or outbox_"+role)
 	}
+	g.defineName(fs, readerFlag, "the `name` of a user or role that may only read the messages, for catch-up and verify; default: none")
 }
 
 func (g *grantFlags) defineName(fs *flag.FlagSet, flagName, usage string) {
@@ -42,6 +45,9 @@ func (g *grantFlags) options() dialect.GrantOptions {
 				names[role] = name
 			}
 		}
+	}
+	if name, ok := g.names[readerFlag]; ok {
+		names[sqlstore.ReaderRole] = name
 	}
 	return dialect.GrantOptions{Names: names, Plain: g.plain}
 }
