@@ -2,10 +2,10 @@ package shop
 
 import (
 	"errors"
-	"net/url"
 	"strings"
 	"unicode"
 
+	"github.com/outbox-suite/outbox/internal/operators/schemaglob"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -23,7 +23,7 @@ func (e *Entry) relayFor(schema string) (relay.Config, error) {
 	case strings.Contains(cfg.Prefix, SchemaName) && strings.ContainsFunc(schema, odd):
 		return cfg, errors.New("schema has a character that is no letter, digit, - or _, so it cannot be in a prefix: give the outbox an entry with its own prefix")
 	}
-	cfg.Source = strings.ReplaceAll(cfg.Source, SchemaName, strings.ReplaceAll(url.QueryEscape(schema), "+", "%20"))
+	cfg.Source = strings.ReplaceAll(cfg.Source, SchemaName, schemaglob.InSource(schema))
 	cfg.Prefix = strings.ReplaceAll(cfg.Prefix, SchemaName, schema)
 	return cfg, nil
 }

@@ -41,7 +41,7 @@ func IsDatabase(publish string) bool {
 	return err == nil && !strings.HasPrefix(strings.ToLower(publish), "file:")
 }
 
-var misplacedOption = regexp.MustCompile(`[?&](prefix|max_backlog|max_payload)=`)
+var misplacedOption = regexp.MustCompile(`[?&](prefix|max_backlog|max_payload|topics|topic_prefix)=`)
 
 // A direct publisher stores messages in another outbox. It publishes only through [From].
 type direct struct {
@@ -54,7 +54,7 @@ type direct struct {
 	lanes    int
 }
 
-var firstOption = regexp.MustCompile(`^#(prefix|schema|max_backlog|max_payload)=`)
+var firstOption = regexp.MustCompile(`^#(prefix|schema|max_backlog|max_payload|topics|topic_prefix|source)=`)
 
 // cutOptions splits a publisher's DSN at the # before its options. MySQL's form and pairs allow a # in the password too.
 func cutOptions(publish string) (dsn, options string) {
@@ -68,31 +68,36 @@ func cutOptions(publish string) (dsn, options string) {
 	return publish[:i], publish[i+1:]
 }
 
-// openDatabase returns a direct publisher. The query belongs to the driver, so options follow a #.
-func openDatabase(b *brokerURL, dsn string) (_ relay.Publisher, err error) {
-	dsn, query := cutOptions(dsn)
-	d := &direct{server: database.Server{DSN: dsn}}
-	d.server.Engine, err = database.EngineOf(dsn)
-	if err != nil {
-		return nil, err
+// parseDatabase reads a DSN with the known options, and opens nothing. The query belongs to the driver, so options follow a #.
+func (b *brokerURL) parseDatabase(url string, known ...string) (server database.Server, tables database.Target) {
+	var query string
+	server.DSN, query = cutOptions(url)
+	if server.Engine, b.err = database.EngineOf(server.DSN); b.err != nil {
+		return server, tables
 	}
-	b.scheme = d.server.Engine.Name
-	b.parseOptions(query, "max_backlog", "max_payload", "prefix", "schema")
-	if b.err != nil { // the error may quote a part of the password
-		return nil, fmt.Errorf("%s: what follows the # is wrong: give prefix, schema, max_backlog and max_payload at most once, "+
-			"as in #prefix=billing&schema=app, and percent-encode any other #", b.scheme)
+	b.scheme = server.Engine.Name
+	b.parseOptions(query, known...)
+	if last := len(known) - 1; b.err != nil { // the error may quote a part of the password
+		b.err = fmt.Errorf("%s: what follows the # is wrong: give %s and %s at most once, as in #prefix=billing&schema=app, and percent-encode any other #",
+			b.scheme, strings.Join(known[:last], ", "), known[last])
 	}
-	if m := misplacedOption.FindStringSubmatch(dsn); m != nil {
+	if m := misplacedOption.FindStringSubmatch(server.DSN); m != nil {
 		b.failf("option %s is not the driver's: write it after a #, as in #%[1]s=VALUE", m[1])
 	}
-	d.tables = database.Target{Schema: b.options["schema"], Prefix: b.options["prefix"]}
+	return server, database.Target{Schema: b.options["schema"], Prefix: b.options["prefix"]}
+}
+
+// openDatabase returns a direct publisher.
+func openDatabase(b *brokerURL, url string) (_ relay.Publisher, err error) {
+	d := new(direct)
+	d.server, d.tables = b.parseDatabase(url, "prefix", "schema", "max_backlog", "max_payload")
 	d.cfg = receive.Config{MaxBacklog: b.number("max_backlog"), MaxPayload: b.number("max_payload")}
 	if b.err != nil {
 		return nil, b.err
 	}
-	_, err = d.server.Engine.Path(dsn)
+	_, err = d.server.Engine.Path(d.server.DSN)
 	if err == nil {
-		d.server.DB, err = d.server.Engine.Open(dsn)
+		d.server.DB, err = d.server.Engine.Open(d.server.DSN)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("publish: %w", err)

@@ -39,8 +39,9 @@ const exitCodes = `Exit codes:
   0    done
   1    failed; the reason is on standard error
   2    usage error: an unknown command or flag, a bad value
-  3    a check failed: health found a limit exceeded, or a promise was broken
-  4    conformance was inconclusive: a scenario has no verdict, or none ran
+  3    a check failed: health found a limit exceeded, a promise was broken, or
+       a consumer lacks messages
+  4    no verdict: conformance was inconclusive, or a consumer may lack messages
   130  interrupted by SIGINT (Ctrl-C) before it was done, 143 by SIGTERM;
        relay and receive stop cleanly with 0, or at once at a second signal
 `
@@ -55,6 +56,7 @@ const environment = `Environment, used if the flag is not given:
   OUTBOX_TO_DSN   --to of move
   OUTBOX_PUBLISH  --publish of relay
   OUTBOX_FROM     --from of receive
+  OUTBOX_PRODUCER --from of catch-up and verify, and --producer of receive
   OUTBOX_HTTP     --http of relay and receive
 
 Environment, for settings without a flag:

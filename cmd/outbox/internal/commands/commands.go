@@ -18,7 +18,7 @@ var groups = []cli.Group{
 		operate.Parked, operate.Find, operate.Show, operate.Health, operate.Positions, operate.Audit,
 	}},
 	{Title: "Repair", Commands: []cli.Command{
-		operate.Requeue, operate.Edit, operate.Discard, operate.Undo, operate.Replay, operate.Skip, operate.Reread,
+		operate.Requeue, operate.Edit, operate.Discard, operate.Undo, operate.Replay, operate.CatchUp, operate.Skip, operate.Reread,
 	}},
 	{Title: "Control delivery", Commands: []cli.Command{
 		operate.Pause, operate.Resume, operate.Pace, operate.Expire,

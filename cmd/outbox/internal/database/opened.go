@@ -17,6 +17,7 @@ type Opened struct {
 	Name   string // in its shop, if it has one
 	flags  string // choose it in a suggested command
 	inShop bool
+	whole  bool // see At
 }
 
 // Connect completes the result of t.Prepare. It fails unless the database is ready.

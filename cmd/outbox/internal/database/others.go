@@ -21,7 +21,11 @@ const (
 
 // Check is like [outbox.Outbox.Check]. If the tables are missing, the error first names the other outboxes.
 func (o *Opened) Check(ctx context.Context) error {
-	return o.Suggest(ctx, o.AddressError(o.Outbox.Check(ctx)), "--prefix ", "")
+	option := "--prefix "
+	if o.whole {
+		option = "#prefix="
+	}
+	return o.Suggest(ctx, o.AddressError(o.Outbox.Check(ctx)), option, "")
 }
 
 // Suggest puts advice before err, an error of Check, if the tables are missing and the schema has other

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -13,6 +14,26 @@ type Server struct {
 	Engine Engine
 	DB     *sql.DB
 }
+
+// OpenServer opens the pool of a database that may be missing. It neither connects nor creates a file.
+func OpenServer(dsn string) (s Server, err error) {
+	s.DSN = dsn
+	if s.Engine, err = EngineOf(dsn); err != nil {
+		return s, err
+	}
+	if _, err = s.Engine.Path(dsn); err != nil {
+		return s, err
+	}
+	open := s.Engine.Open
+	if s.Exists() != nil && !s.Engine.further {
+		open = s.Engine.OpenExisting
+	}
+	s.DB, err = open(dsn)
+	return s, err
+}
+
+// Outbox returns an outbox of s without I/O. It may have the wrong number of lanes, so it must not write messages.
+func (s Server) Outbox(t Target) (*outbox.Outbox, error) { return t.outbox(s.DB, s.Engine) }
 
 // Exists fails if an embedded database's file is missing, since connecting would create it.
 func (s Server) Exists() error { return s.Engine.exists(s.DSN) }
@@ -32,7 +53,7 @@ func (s Server) Open(ctx context.Context, t Target) (*Opened, error) {
 
 // CheckReceiver reports what is wrong with the settings of a receiver and its outbox. It does no I/O.
 func (s Server) CheckReceiver(t Target, cfg receive.Config) error {
-	o, err := t.outbox(s.DB, s.Engine)
+	o, err := s.Outbox(t)
 	if err == nil {
 		_, err = receive.New(o, cfg)
 	}

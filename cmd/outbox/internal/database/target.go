@@ -26,7 +26,13 @@ type Target struct {
 	InShop              bool         // a shop file chose the prefix, and not a flag
 	AnyVersion          bool         // Open accepts an older schema, which a producer can use
 	dsnByFlag           bool
+	whole               bool // see At
 	overridesPrefix     bool // OUTBOX_PREFIX is set, so a command must name even the default
+}
+
+// At returns the target of a DSN whose options name the tables. The environment adds nothing to it.
+func At(dsn string, tables Target) Target {
+	return Target{DSN: dsn, Schema: tables.Schema, Prefix: cmp.Or(tables.Prefix, outbox.DefaultPrefix), dsnByFlag: true, whole: true}
 }
 
 // Flags defines --dsn, --schema, --prefix and --lanes.
@@ -58,9 +64,12 @@ func ParseLanes(s string) (int, error) {
 
 // FromEnv fills in unset flags from the environment.
 func (t *Target) FromEnv(getenv func(string) string) error {
+	t.overridesPrefix = getenv("OUTBOX_PREFIX") != ""
+	if t.whole {
+		return nil
+	}
 	t.DSN = TrimDSN(cmp.Or(t.DSN, getenv("OUTBOX_DSN")))
 	t.Schema, t.Prefix = cmp.Or(t.Schema, getenv("OUTBOX_SCHEMA")), cmp.Or(t.Prefix, getenv("OUTBOX_PREFIX"))
-	t.overridesPrefix = getenv("OUTBOX_PREFIX") != ""
 	if s := getenv("OUTBOX_LANES"); t.Lanes == 0 && s != "" {
 		n, err := ParseLanes(s)
 		if err != nil {
@@ -147,7 +156,7 @@ func (t *Target) Bind(ctx context.Context, db *sql.DB, e Engine) (*Opened, error
 		right.Lanes = found.Lanes
 		return right.Bind(ctx, db, e)
 	}
-	return &Opened{Outbox: o, Engine: e, Found: found, flags: t.Place(e).Flags, inShop: t.InShop}, nil
+	return &Opened{Outbox: o, Engine: e, Found: found, flags: t.Place(e).Flags, inShop: t.InShop, whole: t.whole}, nil
 }
 
 // Open opens an outbox whose database is ready.

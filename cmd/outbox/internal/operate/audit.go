@@ -27,8 +27,8 @@ var Audit = cli.Command{
 	Keywords: "history audit-log",
 	Help: `
 Lists the changes that operators made, newest first: each requeue, edit, discard,
-undo, replay, skip, reread, purge, erase, pause, resume, pace, expire, takeover and drop
-of partitions. What relays do by themselves is not listed. An action without an end is
+undo, replay, catch-up, skip, reread, purge, erase, pause, resume, pace, expire, takeover
+and drop of partitions. What relays do by themselves is not listed. An action without an end is
 still running or its process died, so it is unknown how much it changed. A failed one
 shows "at least", and has at_least in JSON: its last step may have been committed too.
 

@@ -32,8 +32,9 @@ type Flags struct {
 	Log     cli.LogFlags
 	LogKeys bool
 
-	From    string
-	Receive receive.Config
+	From      string
+	Receive   receive.Config
+	Producers []string // DSNs with options
 
 	Given            *flag.FlagSet
 	ShopFile         string
@@ -137,6 +138,13 @@ const (
 func (c *Flags) DefineReceive(fs *flag.FlagSet) {
 	c.Target.Flags(fs)
 	c.defineReceiver(fs)
+	cli.ListFlag(fs, "producer", "the `DSN` of a producer's outbox, with #topics=, to mend a loss from; repeat it for each producer; default: OUTBOX_PRODUCER", func(url string) error {
+		if url == "" {
+			return errors.New("it is empty: give a database")
+		}
+		c.Producers = append(c.Producers, url)
+		return nil
+	})
 	fs.StringVar(&c.Relay.Owner, "owner", "", "the `name` of this receiver, unique among running ones; default: host, process and a random suffix")
 	cli.NumberFlag(fs, &c.Connections, "connections", "the maximum `number` of connections to the database (default 20)")
 	fs.BoolVar(&c.Wait, "wait-for-database", false, waitUsage)

@@ -33,6 +33,7 @@ type Member struct {
 	Tables   database.Target
 	Receives bool  // its entry has a source
 	Err      error // why it cannot be opened
+	entry    *shopfile.Entry
 	// expand is set if the member is a schema pattern. It returns the selected outboxes.
 	expand func(context.Context) ([]Member, error)
 }
@@ -49,14 +50,17 @@ func (s *Scope) Place(m Member) shellword.Place {
 
 // Entries returns the selected entries of the shop file. It does not connect.
 func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) {
-	file, err := shopfile.Read(s.Config)
-	if err != nil {
-		return nil, err
+	file := s.file
+	if file == nil {
+		var err error
+		if file, err = shopfile.Read(s.Config); err != nil {
+			return nil, err
+		}
 	}
 	var list []Member
 	entries := make([]shop.Entry, len(file))
 	for i, e := range file {
-		m := Member{Name: e.Name, Tables: e.Flags.Target, Receives: e.Receives()}
+		m := Member{Name: e.Name, Tables: e.Flags.Target, Receives: e.Receives(), entry: e}
 		m.Server, m.Err = pools.Open(p, e)
 		if m.Err == nil {
 			entries[i] = e.On(m.Server)
@@ -78,7 +82,7 @@ func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) 
 					return nil, err // err is nil if narrower entries cover all matching schemas
 				}
 				for _, f := range found {
-					one := Member{Name: f.Name, Server: m.Server, Tables: m.Tables}
+					one := Member{Name: f.Name, Server: m.Server, Tables: m.Tables, entry: e}
 					one.Tables.Schema = f.Schema
 					if s.selects(one) {
 						selected = append(selected, one)

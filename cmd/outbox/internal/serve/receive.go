@@ -41,6 +41,12 @@ receiver decodes it again. If the broker has lost messages, outbox status shows 
 until you acknowledge it. The inbox table keeps each id for deduplication. It grows
 until the relay's --inbox-retention purges it.
 
+With a --producer for each outbox that sends it messages, a receiver mends a loss by
+itself, as outbox catch-up would. It reads them only then, so they may be down at its
+start.
+
+` + broker.ProducerOptions + `
+
 If the database is not ready at startup, it exits with 1. With --wait-for-database it
 waits for one that is slow or unreachable. Later it waits out failures of the database
 and the broker. SIGINT or SIGTERM stops it with 0.
@@ -56,7 +62,7 @@ the setting "from"; see outbox config.`,
   outbox relay --publish 'http://localhost:8080/events#allow=127.0.0.1' \
     --inbox-retention 720h`,
 	FlagGroups: []cli.FlagGroup{
-		{Title: "Common flags", Names: "from name start"},
+		{Title: "Common flags", Names: "from name start producer"},
 		{Title: "Receiver flags", Names: "max-backlog max-payload owner"},
 		{Title: "Plain message flags", Names: "plain id-header key-header type-header body-field new-ids"},
 	},
@@ -105,6 +111,9 @@ func (r *receiving) open() (err error) {
 	if r.Connections > 0 {
 		r.o.Limit(r.Connections)
 	}
+	if err := r.openProducers(); err != nil {
+		return err
+	}
 	r.Receive.Owner, r.Receive.Logger = r.Relay.Owner, advising(r.logger, r.o.Place())
 	_, err = receive.New(r.o.Outbox, r.Receive)
 	return err
@@ -121,6 +130,9 @@ func (r *receiving) connect(ctx context.Context) (err error) {
 func (r *receiving) close() {
 	if r.o != nil {
 		r.o.Close()
+	}
+	for _, from := range r.Receive.Producers {
+		_ = from.Outbox.DB().Close() // it was only read
 	}
 }
 

@@ -118,12 +118,16 @@ func (l *Loader) loadEntry(e *Entry, all []*Entry) (*Served, error) {
 	if err == nil && e.Receives() {
 		s.from, err = e.url(l.P, "from")
 	}
+	if err == nil {
+		s.Receive = e.Flags.Receive
+		s.Receive.Producers, err = l.producersOf(e, all)
+	}
 	if err != nil {
 		return nil, err
 	}
 	for _, old := range l.Served {
 		if old.Name == e.Name && old.DB == server.DB && old.client == s.client && old.publish == s.publish && old.from == s.from &&
-			old.Schema == s.Schema && old.file.inheritsPublish == e.inheritsPublish &&
+			old.Schema == s.Schema && old.file.inheritsPublish == e.inheritsPublish && slices.EqualFunc(old.Receive.Producers, s.Receive.Producers, sameProducer) &&
 			maps.EqualFunc(old.file.settings, e.settings, func(a, b setting) bool { return a.value == b.value }) {
 			old.file = e // its line numbers may have changed
 			return old, nil

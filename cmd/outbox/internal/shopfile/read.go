@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -82,13 +81,16 @@ func (r *reader) entries(root *yaml.Node) (entries []*Entry) {
 			r.failf(p.key.Line, "section %s is unknown: use defaults and outboxes, and indent what belongs to them", cli.Shown(key))
 		}
 	}
+	if s, given := defaults[producersKey]; given {
+		r.failf(s.line, "producers cannot be a default, since each consumer has its own topics: move it to the consumer's entry")
+	}
 	if len(outboxes) > maxEntries {
 		r.failf(outboxes[maxEntries].key.Line, "the file has more than %d entries: use a pattern, or split the file", maxEntries)
 		return nil
 	}
 	for _, p := range outboxes {
 		e := &Entry{place: place{r.path, p.key.Line}, Name: p.key.Value, settings: maps.Clone(defaults)}
-		if !outboxName.MatchString(e.Name) || utf8.RuneCountInString(e.Name) > 64 {
+		if !IsName(e.Name) {
 			r.failf(e.line, "%s cannot be a name: use up to 64 letters, digits, dots, dashes and underscores", cli.Shown(e.Name))
 		}
 		own := r.once(p.value, r.settings)
@@ -96,7 +98,7 @@ func (r *reader) entries(root *yaml.Node) (entries []*Entry) {
 		e.inheritsPublish = own["from"].key != "" && own["publish"].key == ""
 		fs := e.Flags.ForFile()
 		for key, s := range e.settings {
-			if !slices.Contains(secretKeys, key) {
+			if !slices.Contains(secretKeys, key) && key != producersKey {
 				_ = fs.Set(key, s.value) // reader.settings has validated the value
 			}
 		}
@@ -144,7 +146,11 @@ func (r *reader) settings(n *yaml.Node) map[string]setting {
 			maps.Copy(merged, r.once(p.value, r.merge))
 			continue
 		}
-		s := setting{place{r.path, p.key.Line}, p.key.Value, strings.TrimSpace(p.value.Value)}
+		if p.key.Value == producersKey {
+			own[producersKey] = r.producers(p)
+			continue
+		}
+		s := setting{place: place{r.path, p.key.Line}, key: p.key.Value, value: strings.TrimSpace(p.value.Value)}
 		if p.value.Tag == "!!null" {
 			s.value = ""
 		}
@@ -171,7 +177,7 @@ func (s *setting) check(fs *flag.FlagSet, n *yaml.Node) error {
 	case slices.Contains(relayflags.OfProcess, s.key):
 		return fmt.Errorf("%s concerns the whole process: give it as --%[1]s", s.key)
 	case f == nil && !isSecret:
-		keys := slices.Clone(secretKeys)
+		keys := append(slices.Clone(secretKeys), producersKey)
 		fs.VisitAll(func(f *flag.Flag) { keys = append(keys, f.Name) })
 		if meant := cli.Suggestion(strings.ToLower(s.key), keys); meant != "" {
 			return fmt.Errorf("setting %s is unknown%s", cli.Shown(s.key), meant)

@@ -26,6 +26,7 @@ outboxes:
     dsn: sqlite:billing.db
     prefix: billing                   # also its name at the broker
     from: nats://localhost:4222?stream=ORDERS   # or from-env, or from-file
+    producers: {orders: [orders]}     # and their topics: it mends a loss from them
     publish: http://localhost:8080/events#allow=127.0.0.1
 
   shipping:                           # a consumer in Go, for status, find and the page

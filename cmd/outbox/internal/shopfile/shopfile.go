@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -47,6 +48,7 @@ func (at place) beside(path string) string {
 type setting struct {
 	place
 	key, value string
+	producers  []namedProducer // only for producersKey
 }
 
 // Entry is one outbox of a shop file, or a pattern, with the defaults applied.
@@ -63,6 +65,11 @@ type Entry struct {
 var secretKeys = []string{"dsn", "dsn-env", "dsn-file", "from", "from-env", "from-file", "publish", "publish-env", "publish-file"}
 
 var outboxName = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN_.-]*$`) // a bound on the length would take megabytes
+
+// IsName reports whether an entry could have this name.
+func IsName(name string) bool {
+	return outboxName.MatchString(name) && utf8.RuneCountInString(name) <= 64
+}
 
 // The limits of a shop file.
 const (

@@ -33,7 +33,6 @@ func (s setting) isNone() bool {
 // openSource gives s its source, or refuses settings that a receiver cannot work with.
 func (l *Loader) openSource(s *Served) (err error) {
 	e := s.file
-	s.Receive = e.Flags.Receive
 	s.Source, err = broker.OpenSource(l.P, s.from, cmp.Or(l.Log, slog.Default()).With("outbox", e.Name))
 	if err != nil {
 		return e.at("from").errorf("%w", err)

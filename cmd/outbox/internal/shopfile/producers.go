@@ -1,0 +1,133 @@
+package shopfile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/operators/schemaglob"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// producersKey is the one setting that is no flag. It maps the names of a consumer's producers to their topics.
+const producersKey = "producers"
+
+// A namedProducer is an item of that setting.
+type namedProducer struct {
+	place
+	name   string
+	topics []string
+}
+
+// producers reads the setting.
+func (r *reader) producers(p yamlPair) setting {
+	s := setting{place: place{r.path, p.key.Line}, key: producersKey}
+	for _, item := range r.pairs(p.value, "`producer: [topic, topic]`") {
+		named := namedProducer{place: place{r.path, item.key.Line}, name: item.key.Value, topics: r.topics(item)}
+		s.producers = append(s.producers, named)
+		s.value += fmt.Sprintf("%q%q", named.name, named.topics)
+	}
+	if len(s.producers) == 0 && len(p.value.Content) == 0 && p.value.Value == "" {
+		r.failf(s.line, "producers names none: give each with its topics, as in {orders: [orders, refunds]}, or remove the line")
+	}
+	return s
+}
+
+// topics reads a producer's list of topics.
+func (r *reader) topics(p yamlPair) (topics []string) {
+	if p.value.Kind != yaml.SequenceNode || len(p.value.Content) == 0 {
+		r.failf(p.key.Line, "the producer %s needs a list of topics, as in [orders, refunds]", cli.Shown(p.key.Value))
+		return nil
+	}
+	for _, n := range p.value.Content {
+		if n.Alias != nil {
+			n = n.Alias
+		}
+		topic := strings.TrimSpace(n.Value)
+		if err := checkSpelling("a topic", n); err != nil {
+			r.failf(n.Line, "%w", err)
+		} else if topic == "" || n.Tag == "!!null" || len(topic) > maxValue {
+			r.failf(n.Line, "a topic of the producer %s is no name: write them as in [orders, refunds]", cli.Shown(p.key.Value))
+		}
+		topics = append(topics, topic)
+	}
+	return topics
+}
+
+// TopicsFrom returns the topics that the entry says it gets from a producer, if any.
+func (e *Entry) TopicsFrom(producer string) []string {
+	for _, named := range e.settings[producersKey].producers {
+		if named.name == producer {
+			return named.topics
+		}
+	}
+	return nil
+}
+
+// Publishes returns the topic prefix and the source that the entry's relay gives the messages of a schema.
+func (e *Entry) Publishes(p *cli.Process, schema string) (topicPrefix, source string, err error) {
+	if s := e.settings["publish"]; s.key != "" && !s.isNone() {
+		var publish string
+		publish, err = e.url(p, "publish")
+		topicPrefix = broker.OptionsOf(publish).Get("prefix")
+	}
+	return broker.WithSchema(topicPrefix, schema), broker.WithSchema(e.Flags.Source, schemaglob.InSource(schema)), err
+}
+
+// producersOf returns the producers that a consumer's entry names. It connects to none.
+func (l *Loader) producersOf(e *Entry, all []*Entry) (list []receive.Producer, _ error) {
+	s, given := e.settings[producersKey]
+	if given && !e.Receives() {
+		return nil, s.errorf("producers needs from, since only a receiver mends a loss: remove it; a consumer in Go names them in receive.Config")
+	}
+	for _, named := range s.producers {
+		from, err := l.producer(named, e, all)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, from)
+	}
+	return list, nil
+}
+
+func (l *Loader) producer(named namedProducer, consumer *Entry, all []*Entry) (from receive.Producer, _ error) {
+	name, schema, isTenant := strings.Cut(named.name, "/")
+	at := slices.IndexFunc(all, func(e *Entry) bool { return e.Name == name })
+	switch {
+	case at < 0:
+		return from, named.errorf("the producer %s is not in this file: add an entry with its dsn, and with publish: none if another process serves it", cli.Shown(name))
+	case all[at] == consumer:
+		return from, named.errorf("%s cannot be its own producer: name the outbox that sends the messages", name)
+	}
+	e := all[at]
+	server, err := l.pool(e)
+	if err != nil {
+		return from, err
+	}
+	tables, d := e.Flags.Target, server.Engine.Dialect()
+	switch isPattern := schemaglob.Is(d, tables.Schema); {
+	case isPattern && (!isTenant || schemaglob.Is(d, schema) || !schemaglob.Match(schemaglob.Fold(d, tables.Schema), schemaglob.Fold(d, schema))):
+		return from, named.errorf("the producer %s is a pattern: name each of its outboxes that the consumer gets messages from, as %[1]s/SCHEMA", name)
+	case isPattern:
+		tables.Schema = schema
+	case isTenant:
+		return from, named.errorf("the producer %s is no pattern: name it without a slash", name)
+	}
+	from.Topics = named.topics
+	if from.TopicPrefix, from.Source, err = e.Publishes(l.P, tables.Schema); err != nil {
+		return from, err
+	}
+	if from.Outbox, err = server.Outbox(tables); err != nil {
+		return from, e.blame(err)
+	}
+	return from, nil
+}
+
+// sameProducer reports whether a reload may keep a in place of b. The consumer's own settings have the topics.
+func sameProducer(a, b receive.Producer) bool {
+	return a.Outbox.DB() == b.Outbox.DB() && a.Outbox.Tables() == b.Outbox.Tables() && a.TopicPrefix == b.TopicPrefix && a.Source == b.Source
+}
