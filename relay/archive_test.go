@@ -23,6 +23,9 @@ func TestArchiveFails(t *testing.T) {
 		if count[relay.ArchiveFailed](e) != 1 {
 			t.Errorf("%d ArchiveFailed events, want 1", count[relay.ArchiveFailed](e))
 		}
+		if gapsOf(t, m).Unkept == 0 {
+			t.Error("the gap in the done table is not on record")
+		}
 	})
 }
 

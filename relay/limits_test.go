@@ -86,6 +86,10 @@ func (l *limited) Extend(ctx context.Context, db dialect.DB, lease dialect.Lease
 	return l.memory.Extend(ctx, db, lease, ttl)
 }
 
+func (l *limited) Purgeable(_ context.Context, _ dialect.DB, _ time.Duration, limit int) (int, error) {
+	return min(limit, l.expired), nil
+}
+
 func (l *limited) Purge(_ context.Context, _ dialect.DB, _ time.Duration, limit int) (int, error) {
 	if limit > l.other {
 		return 0, errOver

@@ -1263,8 +1263,8 @@ func TestPurgeKeepsPartitions(t *testing.T) {
 				})
 				time.Sleep(5 * time.Minute)
 				stop()
-				if p.age != time.Hour || p.PurgedAge != c.purged || dropped != c.kept.Dropped || (failed > 0) != (c.err != nil) {
-					t.Errorf("partitions of %v and messages of %v were purged, %d dropped, %d errors reported; want 1h and %+v", p.age, p.PurgedAge, dropped, failed, c)
+				if (p.age == time.Hour) != c.kept.Partitioned || p.PurgedAge != c.purged || dropped != c.kept.Dropped || (failed > 0) != (c.err != nil) {
+					t.Errorf("partitions of %v and messages of %v were purged, %d dropped, %d errors reported; want 1h if there are partitions, and %+v", p.age, p.PurgedAge, dropped, failed, c)
 				}
 			})
 		})

@@ -107,10 +107,11 @@ func (d *driver) settleRound(holds []*hold) {
 		return
 	}
 	d.start(func() func() {
+		archive := r.archives(d.work)
 		ctx, cancel := context.WithTimeout(d.work, d.cfg.settleTimeout(1))
 		defer cancel()
 		ctx = dialect.WithGuard(ctx, trail.Guard(trails...))
-		settled, err := r.engine.Rounder.SettleRound(ctx, r.db, d.cfg.Lease, d.cfg.Retention != NoRetention, lanes)
+		settled, err := r.engine.Rounder.SettleRound(ctx, r.db, d.cfg.Lease, archive, lanes)
 		// A stale lane and the server's limit are no failures: each lane is settled alone next.
 		if err != nil && !errors.Is(err, dialect.ErrStale) && !batchsize.OverLimit(ctx, r.engine, err) {
 			r.settleFailed(d.work, lanes[0].Lane, 1, err)

@@ -82,8 +82,9 @@ func (s *settler) storeInOrder(ctx context.Context, first, rest []*window.Item) 
 // It fails on a lost lease, a stop, [dialect.ErrConstraint] or the server's limit.
 func (s *settler) record(ctx context.Context, items []*window.Item) error {
 	r := s.relay
-	what := settlement(items, r.cfg.Retention != NoRetention)
+	what := settlement(items, true)
 	for try := 1; ctx.Err() == nil && !what.Empty(); try++ {
+		what.Archive = r.archives(ctx)
 		err := s.once(ctx, what, r.cfg.settleTimeout(try))
 		if err == nil {
 			s.archiveFailed = false
@@ -150,6 +151,9 @@ func (s *settler) withoutArchive(ctx context.Context, what dialect.Settlement, c
 		return err
 	}
 	s.archiveFailed = true
+	if len(what.Published)+len(what.PublishedParked) > 0 {
+		s.relay.reportGap(ctx) // only now is it clear that the copy was the obstacle
+	}
 	if r := s.relay; !r.impatient() { // not extended, or passing errors could keep it impatient for ever
 		r.impatientUntil.Store(int64(time.Since(r.created) + impatientFor))
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
@@ -16,6 +15,8 @@ import (
 type Horizon struct {
 	// Whole is that time. It may be in the future, while a relay keeps nothing.
 	Whole int64
+	// Purged is like Whole for purges alone, so it also holds for discarded messages.
+	Purged int64
 	// Unkept is the time until which a relay has kept nothing. Before it, a row that remains may have newer ones that are gone.
 	Unkept int64
 }
@@ -35,7 +36,12 @@ func (l *Log) Horizon(ctx context.Context) (h Horizon, err error) {
 // whole from its oldest row on, and before that only on evidence.
 func ReadHorizon(ctx context.Context, e *engine.Engine, db dialect.DB) (Horizon, error) {
 	tables := sqlrepair.New(e.SQL(), db)
-	oldest, err := tables.Log(ctx, dialect.Cursor{}, dialect.MaxList) // concurrent settles mix the first numbers
+	stored, err := control.ReadSettings(ctx, e, db)
+	if err != nil {
+		return Horizon{}, err
+	}
+	retention := cmp.Or(stored.Retention, control.DefaultRetention).Microseconds()
+	oldest, begins, err := readOldest(ctx, tables, retention)
 	if err != nil {
 		return Horizon{}, err
 	}
@@ -48,17 +54,48 @@ func ReadHorizon(ctx context.Context, e *engine.Engine, db dialect.DB) (Horizon,
 		return Horizon{}, err
 	}
 	switch {
-	case slices.ContainsFunc(oldest, func(e Entry) bool { return e.Pos == 1 }):
+	case begins:
 		whole = 0
 	case gaps.Purged != 0: // an older relay may run beside the one that marks
-		stored, err := control.ReadSettings(ctx, e, db)
-		if err != nil {
-			return Horizon{}, err
-		}
-		whole -= (cmp.Or(stored.Retention, control.DefaultRetention) + time.Minute).Microseconds()
+		whole -= retention
 	}
 	if len(oldest) > 0 {
 		whole = min(whole, oldest[0].At+1)
 	}
-	return Horizon{Whole: max(whole, gaps.Purged, gaps.Unkept), Unkept: gaps.Unkept}, nil
+	whole = max(whole, gaps.Purged)
+	return Horizon{Whole: max(whole, gaps.Unkept), Purged: whole, Unkept: gaps.Unkept}, nil
+}
+
+// readOldest returns the oldest rows, and reports whether the log began with them.
+func readOldest(ctx context.Context, tables *sqlrepair.Tables, retention int64) (oldest []Entry, begins bool, err error) {
+	const rows = dialect.MaxList // concurrent settles mix the first numbers
+	oldest, err = tables.Log(ctx, dialect.Cursor{}, rows)
+	if len(oldest) == 0 && err == nil {
+		if young, err := isYoung(ctx, tables, retention); young || err != nil {
+			return nil, young, err
+		}
+		oldest, err = tables.Log(ctx, dialect.Cursor{}, rows) // the first message may have been settled meanwhile
+	}
+	return oldest, slices.ContainsFunc(oldest, func(e Entry) bool { return e.Pos == 1 }), err
+}
+
+// isYoung reports whether no relay can have purged a published message yet. Either none has ever claimed a lane, or the
+// outbox's first message still waits, and is younger than the retention.
+func isYoung(ctx context.Context, tables *sqlrepair.Tables, retention int64) (bool, error) {
+	leases, err := tables.Leases(ctx)
+	if err != nil || !slices.ContainsFunc(leases, func(l sqlrepair.Lease) bool { return l.Epoch != 0 }) {
+		return err == nil, err
+	}
+	heads, err := tables.Heads(ctx)
+	if err != nil {
+		return false, err
+	}
+	var rows []sqlrepair.Row
+	if i := slices.IndexFunc(heads, func(h sqlrepair.Head) bool { return h.Seq == 1 }); i >= 0 {
+		rows, err = tables.Ready(ctx, dialect.Filter{}, heads[i].Lane, 0, 1)
+	}
+	if len(rows) == 0 && err == nil {
+		rows, err = tables.Parked(ctx, dialect.Filter{}, 0, dialect.MaxList)
+	}
+	return slices.ContainsFunc(rows, func(r sqlrepair.Row) bool { return r.Seq == 1 && r.Now-r.Created < retention }), err
 }

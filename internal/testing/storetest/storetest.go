@@ -188,6 +188,7 @@ var tests = []test{
 	{"LostClaim", testLostClaim},
 	{"StrayRelay", testStrayRelay},
 	{"ReplayNewIDs", testReplayNewIDs},
+	{"Horizon", testHorizon},
 	{"Identity", testIdentity},
 	{"NewerSchema", testNewerSchema},
 }

@@ -1,0 +1,101 @@
+package control
+
+import (
+	"context"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+)
+
+// Delete done rows only through this file. It moves the mark first, so that a reader of the log knows what may be gone.
+
+// A Purge deletes the done rows of some age, in batches. It writes nothing if there are none.
+type Purge struct {
+	engine *engine.Engine
+	db     dialect.DB
+	age    time.Duration
+
+	began  time.Time // when it asked for cutoff
+	cutoff time.Time // by the database's clock
+	marked time.Duration
+}
+
+// NewPurge returns a purge. It does no I/O.
+func NewPurge(e *engine.Engine, db dialect.DB, age time.Duration) *Purge {
+	return &Purge{engine: e, db: db, age: age}
+}
+
+// mostLead bounds how far the first mark is beyond the cutoff.
+const mostLead = 5 * time.Second
+
+// Batch deletes up to limit rows, and returns their number.
+//
+// A store takes an age, so its cutoff moves on while a statement is under way. The first mark allows for that. Only
+// a very slow batch, or a very low age, needs another.
+func (p *Purge) Batch(ctx context.Context, limit int) (int, error) {
+	if p.began.IsZero() {
+		if some, err := p.begin(ctx); err != nil || !some {
+			return 0, err
+		}
+	}
+	passed := time.Since(p.began).Truncate(time.Second) // a store's clock may be coarse
+	n, err := p.engine.Purge(ctx, p.db, p.age+passed, limit)
+	if drift := time.Since(p.began) - passed; n > 0 && err == nil && drift > p.marked {
+		err = p.mark(ctx, drift)
+	}
+	return n, err
+}
+
+// begin fixes the cutoff and marks it, if there is anything to delete.
+func (p *Purge) begin(ctx context.Context) (some bool, _ error) {
+	if n, err := p.engine.Purgeable(ctx, p.db, p.age, 1); err != nil || n == 0 {
+		return false, err
+	}
+	asked := time.Now()
+	now, err := p.engine.Clock(ctx, p.db)
+	if err != nil {
+		return false, err
+	}
+	p.cutoff = now.Add(-p.age)
+	if err := p.mark(ctx, min(p.age/100, mostLead)); err != nil {
+		return false, err
+	}
+	p.began = asked
+	return true, nil
+}
+
+func (p *Purge) mark(ctx context.Context, lead time.Duration) error {
+	p.marked = lead
+	return MarkPurged(ctx, p.engine, p.db, p.cutoff.Add(lead).UnixMicro()+1)
+}
+
+// Forever exceeds the age of any row.
+const Forever = 100 * 365 * 24 * time.Hour
+
+// KeepPartitions is like [dialect.Partitioner.KeepPartitions], and marks the days that it may drop. The engine must have partitions.
+func KeepPartitions(ctx context.Context, e *engine.Engine, db dialect.DB, age time.Duration) (dialect.Partitions, error) {
+	made, err := e.Partitioner.KeepPartitions(ctx, db, Forever)
+	if !made.Partitioned || made.Denied { // after a failure to make a day, still drop the old ones
+		return made, err
+	}
+	if err := markDays(ctx, e, db, age); err != nil {
+		return made, err
+	}
+	kept, err := e.Partitioner.KeepPartitions(ctx, db, age)
+	kept.Made += made.Made
+	return kept, err
+}
+
+// markDays marks the whole days that have an age, or will within a minute, unless they have no rows.
+func markDays(ctx context.Context, e *engine.Engine, db dialect.DB, age time.Duration) error {
+	now, err := e.Clock(ctx, db)
+	if err != nil {
+		return err
+	}
+	end := now.Add(time.Minute - age).Truncate(24 * time.Hour)
+	if n, err := e.Purgeable(ctx, db, max(now.Sub(end), 0), 1); err != nil || n == 0 {
+		return err
+	}
+	return MarkPurged(ctx, e, db, end.UnixMicro())
+}
