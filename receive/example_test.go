@@ -3,11 +3,14 @@ package receive_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log"
 	"log/slog"
+	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
@@ -103,4 +106,52 @@ func ExampleReceiver_Publish() {
 	}
 	fmt.Println("waiting for billing:", stats.Ready)
 	// Output: waiting for billing: 1
+}
+
+// Verify says what has become of each message that a producer has published. Here, a restore has cost the consumer its message.
+func ExampleVerify() {
+	ctx := context.Background()
+	orders, billing := inMemory(ctx, "outbox"), inMemory(ctx, "billing")
+	err := orders.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := orders.Enqueue(ctx, tx, outbox.Message{Topic: "orders", Key: "order-42", Type: "order.placed"})
+		return err
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	deliverAndLose(ctx, orders, billing)
+
+	from := receive.Producer{Outbox: orders, Topics: []string{"orders"}}
+	result, err := receive.Verify(ctx, from, billing, receive.VerifyOptions{
+		Since: time.Now().Add(-time.Hour),
+		Unhandled: func(m receive.Unhandled) error {
+			_, err := fmt.Println(m.State, m.Type, m.Key)
+			return err
+		},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(result)
+	if result.Verdict() != receive.AllHandled {
+		fmt.Println(result.Reasons())
+	}
+	// Output:
+	// missing order.placed order-42
+	// 1 published: 0 handled, 0 ignored, 0 dead, 0 waiting, 1 missing
+	// [messages that are missing, and need a catch-up: 1]
+}
+
+// deliverAndLose delivers straight into billing's outbox, and then empties that.
+func deliverAndLose(ctx context.Context, orders, billing *outbox.Outbox) {
+	receiver, err := receive.New(billing, receive.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := errors.Join(outboxtest.Drain(ctx, orders, receiver), receiver.Close()); err != nil {
+		log.Fatal(err)
+	}
+	if _, err := billing.DB().ExecContext(ctx, "DELETE FROM billing; DELETE FROM billing_inbox"); err != nil {
+		log.Fatal(err)
+	}
 }

@@ -96,9 +96,9 @@ func (l *Log) Through(until time.Time) int64 {
 	return max(until.UnixMicro(), 0) + 1
 }
 
-// Latest returns a time on our clock by which a done entry was published. It goes by the entry's age, so the clocks may differ.
-func (l *Log) Latest(e *Entry) time.Time {
-	at := l.openedAt.Add(time.Duration(e.At-l.Opened) * time.Microsecond)
+// Latest converts a done entry's time to our clock, and errs on the late side. It goes by the age, so the clocks may differ.
+func (l *Log) Latest(done int64) time.Time {
+	at := l.openedAt.Add(time.Duration(done-l.Opened) * time.Microsecond)
 	if at.After(time.Now().Add(inStep)) { // the clock was set back before the log was opened
 		return l.openedAt
 	}

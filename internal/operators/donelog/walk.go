@@ -157,6 +157,20 @@ func (l *Log) placeReplays(ctx context.Context, page []Entry, span Span) ([]Entr
 	return kept, err
 }
 
+// LastPublished returns the time of each id's last publication.
+func (l *Log) LastPublished(ctx context.Context, ids [][16]byte) (map[[16]byte]int64, error) {
+	history, err := l.history(ctx, ids)
+	last := make(map[[16]byte]int64, len(history))
+	for id, rows := range history {
+		for i := range rows {
+			if rows[i].Published {
+				last[id] = max(last[id], rows[i].At)
+			}
+		}
+	}
+	return last, err
+}
+
 // history returns the done rows of some ids.
 func (l *Log) history(ctx context.Context, ids [][16]byte) (map[[16]byte][]Entry, error) {
 	history := make(map[[16]byte][]Entry)

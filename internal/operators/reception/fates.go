@@ -52,7 +52,10 @@ func OpenFates(ctx context.Context, o *outbox.Outbox, name string) (*Fates, erro
 	c, err := Open(ctx, o)
 	if isMissing(o, err) { // the inbox may be the only table
 		e := engine.Of(o)
-		c, err = &Consumer{box: o, engine: e, tables: sqlrepair.New(e.SQL(), o.DB())}, nil
+		c = &Consumer{box: o, engine: e, tables: sqlrepair.New(e.SQL(), o.DB())}
+		if _, lacksInbox := e.Recorded(ctx, o.DB(), frozen.Receipts, "check"); lacksInbox == nil {
+			err = nil
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -76,10 +79,7 @@ func OpenFates(ctx context.Context, o *outbox.Outbox, name string) (*Fates, erro
 }
 
 func isMissing(o *outbox.Outbox, err error) bool {
-	if wrapped, ok := errors.AsType[*outbox.Error](err); ok {
-		return wrapped.Class == dialect.Missing
-	}
-	return err != nil && o.Dialect().Classify(err) == dialect.Missing
+	return err != nil && (errors.Is(err, outbox.ErrNotReady) || o.Dialect().Classify(err) == dialect.Missing)
 }
 
 // openInbox prepares for a consumer that only records in the inbox.

@@ -36,6 +36,9 @@ type Source struct {
 	CaughtUp time.Time
 }
 
+// keepsUp is the highest age of CaughtUp at a busy consumer that keeps up: two counts and a report.
+const keepsUp = 15 * time.Second
+
 // Sources reads the receivers' reports anew.
 func (c *Consumer) Sources(ctx context.Context) (sources []Source, _ error) {
 	asked := time.Now()
@@ -44,7 +47,8 @@ func (c *Consumer) Sources(ctx context.Context) (sources []Source, _ error) {
 		return nil, err
 	}
 	mending, err := hold.Held(ctx, c.box)
-	holding := make(map[string]bool) // a receiver may have messages that the others do not count
+	unsure := make(map[string]bool)
+	backlog := make(map[string]bool)
 	for _, report := range reports {
 		var r struct {
 			outbox.ReceiverState
@@ -61,7 +65,8 @@ func (c *Consumer) Sources(ctx context.Context) (sources []Source, _ error) {
 		s, running := &sources[at], r.Running && report.Seen < position.ReportSilence
 		s.Running = s.Running || running
 		s.Failing = s.Failing || running && r.Failure != ""
-		holding[s.Name] = holding[s.Name] || running && (mending || r.Full || r.Failure != "")
+		unsure[s.Name] = unsure[s.Name] || running && (mending || r.Full || r.Failure != "") // it may hold messages that no count includes
+		backlog[s.Name] = backlog[s.Name] || running && r.Waiting > 0
 		if r.Behind == nil {
 			continue
 		}
@@ -70,8 +75,9 @@ func (c *Consumer) Sources(ctx context.Context) (sources []Source, _ error) {
 		}
 	}
 	for i := range sources {
-		if holding[sources[i].Name] {
-			sources[i].CaughtUp = time.Time{}
+		// A backlog that lasts may consist of old messages, which the source reads again after a failover or a rewind.
+		if s := &sources[i]; unsure[s.Name] || backlog[s.Name] && asked.Sub(s.CaughtUp) > keepsUp {
+			s.CaughtUp = time.Time{}
 		}
 	}
 	return sources, err

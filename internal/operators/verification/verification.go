@@ -178,12 +178,16 @@ func (r *run) judge(ctx context.Context, page []donelog.Entry) error {
 		if err != nil {
 			return r.ofConsumer(err)
 		}
+		replays, err := r.replays(ctx, page, fates)
+		if err != nil {
+			return r.ofProducer(err)
+		}
 		var again []donelog.Entry
 		var m Message
 		var forReport, forHandler bool
 		for i := range page {
 			e, fate := &page[i], fates[i]
-			state, doubt := r.stateOf(e, fate)
+			state, doubt := r.stateOf(e, fate, replays[e.ID])
 			switch {
 			case fate == reception.Absent && r.mayArrive(e, state) && (!r.arrival.known || r.reportWait < reportPatience):
 				again, forReport = append(again, *e), true
@@ -207,6 +211,17 @@ func (r *run) judge(ctx context.Context, page []donelog.Entry) error {
 		}
 	}
 	return nil
+}
+
+// replays returns when the messages that seem to be missing were last published again. A replay may be on its way.
+func (r *run) replays(ctx context.Context, page []donelog.Entry, fates []reception.Fate) (map[[16]byte]int64, error) {
+	var ids [][16]byte
+	for i := range page {
+		if fates[i] == reception.Absent && r.log.Latest(page[i].At).Before(r.arrival.passed) {
+			ids = append(ids, page[i].ID)
+		}
+	}
+	return r.log.LastPublished(ctx, ids)
 }
 
 // mayArrive reports whether the receivers' next reports may change the state of a message that the consumer lacks.
@@ -236,7 +251,7 @@ func (r *run) wait(ctx context.Context, pause time.Duration, forReport, forHandl
 }
 
 // stateOf returns a message's state, and the reason if that is unknown.
-func (r *run) stateOf(e *donelog.Entry, fate reception.Fate) (_ State, doubt string) {
+func (r *run) stateOf(e *donelog.Entry, fate reception.Fate, replayed int64) (_ State, doubt string) {
 	const forgotten = "messages that are older than the consumer's inbox, and may have been handled"
 	switch fate {
 	case reception.Handled:
@@ -258,12 +273,12 @@ func (r *run) stateOf(e *donelog.Entry, fate reception.Fate) (_ State, doubt str
 	switch {
 	case r.fates.InboxOnly:
 		return Unknown, fmt.Sprintf("messages that the inbox lacks under the name %q, where no receiver reports whether they are still on their way", r.fates.Name)
-	case e.At < r.start:
+	case r.log.Latest(e.At).Before(r.fates.Start()):
 		return BeforeStart, ""
 	case e.At < r.forgotten:
 		return Unknown, forgotten
 	}
-	return r.arrival.stateOf(r.log.Latest(e))
+	return r.arrival.stateOf(r.log.Latest(max(e.At, replayed)))
 }
 
 // doubts returns the sentences for the result. Call it last, since a purge may pass the reader.
