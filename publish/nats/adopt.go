@@ -39,7 +39,7 @@ func (r *reader) logIfInherited(ctx context.Context, v view, at mark) {
 	command := "nats consumer rm " + shell.Quote(r.Stream) + " " + shell.Quote(r.Durable)
 	args := []any{"durable", r.Durable, "stream", r.Stream, "sequence", at.seq + 1}
 	if r.retains(jetstream.InterestPolicy) || r.retains(jetstream.WorkQueuePolicy) {
-		args = append(args, "beware", "this stream keeps no history: keep the durable, and have the producers run outbox replay instead")
+		args = append(args, "beware", "this stream keeps no history: keep the durable, and run outbox catch-up instead")
 	}
 	r.tracker.LogExistingGroup(ctx, command, args...)
 }
@@ -102,15 +102,18 @@ func (r *reader) passAcked(ctx context.Context, v view, at mark, since time.Time
 	if !lacks {
 		return r.shift(ctx, at, max(low, floor(v.ConsumerInfo)))
 	}
-	err = r.memory.Lost(ctx, receive.Loss{
-		ID: r.lossID("passed", time.Now().Truncate(time.Hour).Unix()), Topic: r.Stream,
-		Reason: fmt.Sprintf("the %v has passed messages that are not stored. The receiver reads those that the stream has, and cannot see what else is gone. "+
-			"Either the server lost the end of the stream in a power failure (%s), or the database was restored, or another consumer uses the durable", r.durable, cutRemedy),
-	})
+	to, err := r.shift(ctx, at, stored)
 	if err != nil {
 		return at, err
 	}
-	return r.shift(ctx, at, stored)
+	if stored > low { // otherwise the stream may have dropped messages that the inbox lacks
+		at = to
+	}
+	return to, r.memory.Lost(ctx, receive.Loss{
+		ID: r.lossID("passed", fmt.Sprint(stored, "-", v.acked(), " ", time.Now().Truncate(time.Hour).Unix())), Topic: r.Stream, Since: r.since(at),
+		Reason: fmt.Sprintf("the %v has passed messages that are not stored. The receiver reads those that the stream has, and cannot see what else is gone. "+
+			"Either the server lost the end of the stream in a power failure (%s), or the database was restored, or another consumer uses the durable", r.durable, cutRemedy),
+	})
 }
 
 // findUnstored reports whether the inbox lacks the last messages after low and up to high. If so, it returns
@@ -157,7 +160,7 @@ func (r *reader) passOthers(ctx context.Context, v view, at mark) (mark, error) 
 	if !r.filtered() || overtaken {
 		return at, nil
 	}
-	r.presence.begin() // the front moves on
+	r.presence.beginAt(r.asked) // the front moves on
 	return r.shift(ctx, at, max(at.seq, v.gone))
 }
 

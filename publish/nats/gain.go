@@ -142,7 +142,7 @@ func (r *reader) reportBeforeOrigin(ctx context.Context, low, end uint64) error 
 			return err
 		}
 		if slices.ContainsFunc(batch, func(m *message) bool { return m.seq > r.ledger.stored(m.Subject) }) {
-			return r.reportPassed(ctx, subjects, end)
+			return r.reportPassed(ctx, subjects, from, end)
 		}
 	}
 	return nil

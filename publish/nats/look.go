@@ -117,10 +117,13 @@ func (r *reader) locate(ctx context.Context) (v view, err error) {
 	case v.Paused:
 		r.presence.end()
 	case othersRead:
-		r.presence.begin()
+		r.presence.beginAt(r.asked)
 	}
 	r.at = at
 	r.owed.Store(minus(v.acked(), max(at.seq, v.gone)) + r.owedByGain(v))
+	if at.stamp == 0 && at.reached() < v.gone && r.gapMayBeLoss() {
+		r.owed.Add(1) // the consumer must not count as caught up, because that would date the loss
+	}
 	return v, nil
 }
 
@@ -254,7 +257,7 @@ func (r *reader) follow(ctx, link context.Context, last uint64) error {
 		return nil
 	}
 	if last <= r.at.seq {
-		r.presence.begin()
+		r.presence.beginAt(r.asked)
 		return nil
 	}
 	next, err := r.after(link, r.at.seq, r.filters, heads{})
@@ -278,7 +281,8 @@ func (r *reader) follow(ctx, link context.Context, last uint64) error {
 	if err := r.advance(ctx, link, nil, to); err != nil {
 		return err
 	}
-	r.presence.begin()
+	r.owed.Store(0)
+	r.presence.beginAt(r.asked)
 	return nil
 }
 

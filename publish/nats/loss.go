@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/handling/position"
 	"github.com/outbox-suite/outbox/publish/internal/loss"
+	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -50,18 +51,68 @@ func (r *reader) reportDropped(ctx context.Context, batch []*message, end uint64
 		}
 	}
 	n := absent(batch, from, end)
-	switch {
-	case n == 0:
+	if n == 0 {
 		return nil
-	case r.filtered() && r.settings == nil:
-		return r.lose(ctx, n, fmt.Sprintf("the stream has dropped messages that the durable %q had not reached. If it has limits retention, some may have had its subjects: %s. "+
-			"To let the receiver see the retention, let the user publish to %s. %s", r.Durable, trimRemedy, r.subject("STREAM.INFO."+r.Stream), replayAdvice(p)))
-	case r.filtered():
-		return r.lose(ctx, n, fmt.Sprintf("the stream has dropped messages that the durable %q had not reached, and some may have had its subjects: %s. %s",
-			r.Durable, trimRemedy, replayAdvice(p)))
 	}
-	return r.lose(ctx, n, fmt.Sprintf("the stream has dropped messages between the sequences %d and %d that the consumer of the durable %q has not stored: %s. %s",
-		from+1, end, r.Durable, trimRemedy, replayAdvice(p)))
+	return r.memory.Lost(ctx, r.dropLoss(r.filtered(), p, from, end, n))
+}
+
+// dropLoss is the loss of n sequences after from and up to end, which have left the stream and follow a position.
+func (r *reader) dropLoss(filtered bool, p position.Position, from, end, n uint64) receive.Loss {
+	reason := fmt.Sprintf("the stream has dropped messages between the sequences %d and %d that the consumer of the durable %q has not stored: %s", from+1, end, r.Durable, trimRemedy)
+	switch {
+	case filtered && r.settings == nil:
+		reason = fmt.Sprintf("the stream has dropped messages that the durable %q had not reached. If it has limits retention, some may have had its subjects: %s. "+
+			"To let the receiver see the retention, let the user publish to %s", r.Durable, trimRemedy, r.subject("STREAM.INFO."+r.Stream))
+	case filtered:
+		reason = fmt.Sprintf("the stream has dropped messages that the durable %q had not reached, and some may have had its subjects: %s", r.Durable, trimRemedy)
+	}
+	lost := r.rangeLoss(p, from, end, reason)
+	if !filtered {
+		lost.Messages = int64(n) //nolint:gosec // no stream has that many messages
+	}
+	return lost
+}
+
+// rangeLoss is a loss of sequences after from and up to end. Its id has both: if more are lost after a recovery, that is a new loss.
+func (r *reader) rangeLoss(p position.Position, from, end uint64, reason string) receive.Loss {
+	return receive.Loss{ID: r.lossID("trimmed", fmt.Sprint(from+1, "-", end)), Topic: r.Stream, Since: r.sincePosition(p), Reason: reason}
+}
+
+// storing describes a batch that is being stored.
+type storing struct {
+	from, to mark
+	first    time.Time // of its first message
+	filtered bool
+}
+
+// reportOverrun reports the messages that the stream has dropped while the reader has waited to store a batch, as it does
+// when the backlog is full. It runs beside the reader.
+func (r *reader) reportOverrun(ctx context.Context) error {
+	s := r.stall.Since(time.Now().Add(-lookEvery))
+	if s == nil || s.filtered && (!r.mayRetainByLimits() || r.stall.Since(time.Now().Add(-longestAbsence)) == nil) {
+		return nil
+	}
+	stream, err := r.bounds(ctx)
+	if err != nil {
+		return err
+	}
+	info, err := r.info(ctx)
+	if err != nil {
+		return err
+	}
+	held := max(s.to.seq+minus(info.Delivered.Consumer, s.to.number), s.to.peak) // instances may hold later deliveries
+	if stream.gone <= held {
+		return nil
+	}
+	all, err := r.tracker.Read(ctx)
+	p := all.Positions[r.key()]
+	if err != nil || p.Stale || p.Offset != s.from.offset() {
+		return err
+	}
+	lost := r.dropLoss(s.filtered, p, held, stream.gone, stream.gone-held)
+	lost.Since = s.first                                                                        // the batch must come first
+	return r.stall.Report(int64(stream.gone), func() error { return r.memory.Lost(ctx, lost) }) //nolint:gosec // no stream has that many messages
 }
 
 // beginsWith reports whether the consumer was to begin with the oldest message, and the batch is
@@ -77,11 +128,15 @@ func (r *reader) beginsWith(batch []*message) bool {
 func (r *reader) gapMayBeLoss() bool {
 	if r.filtered() {
 		// Other retentions remove the messages of other subjects as soon as their consumers have them.
-		return (r.settings == nil || r.retains(jetstream.LimitsPolicy)) && !r.presence.unbroken()
+		return r.mayRetainByLimits() && !r.presence.unbroken()
 	}
 	// Neither an empty stream's messages nor a cluster's new durable tell where the stream begins.
 	unknownStart := r.at.seq == 0 && r.settings == nil && r.conn.ConnectedClusterName() != ""
 	return !unknownStart
+}
+
+func (d *durable) mayRetainByLimits() bool {
+	return d.settings == nil || d.retains(jetstream.LimitsPolicy)
 }
 
 // countMissing counts the acknowledged messages after the position that neither the stream nor the sorted batch has.
@@ -120,8 +175,9 @@ func (r *reader) reportLead(ctx context.Context, v view, missing uint64) error {
 		if err != nil {
 			return err
 		}
-		err = r.lose(ctx, missing, fmt.Sprintf("the stream has dropped messages that the durable %q has delivered and the database lacks, "+
-			"as after a failover or a restore. %s", r.Durable, replayAdvice(p)))
+		lost := r.dropLoss(r.filtered(), p, r.at.reached(), v.AckFloor.Stream, missing)
+		lost.Reason = fmt.Sprintf("the stream has dropped messages that the durable %q has delivered and the database lacks, as after a failover or a restore", r.Durable)
+		err = r.memory.Lost(ctx, lost)
 		if err != nil {
 			return err
 		}
@@ -131,7 +187,9 @@ func (r *reader) reportLead(ctx context.Context, v view, missing uint64) error {
 	}
 	stranger := r.leads.Add(strconv.FormatUint(v.AckFloor.Stream, 10))
 	if stranger {
-		return r.memory.Lost(ctx, loss.Shared(r.Stream, r.String()))
+		lost := loss.Shared(r.Stream, r.String())
+		lost.Since = r.since(r.at)
+		return r.memory.Lost(ctx, lost)
 	}
 	return nil
 }
@@ -143,7 +201,7 @@ func (r *reader) reportCut(ctx context.Context, v view, at mark) (mark, error) {
 		return at, err
 	}
 	err = r.memory.Lost(ctx, receive.Loss{
-		ID: r.lossID("cut", at.stamp), Topic: r.Stream,
+		ID: r.lossID("cut", at.stamp), Topic: r.Stream, Since: r.since(at),
 		Reason: fmt.Sprintf("the stream has lost its end, as in a power failure, so the durable %q has passed messages that are not stored. "+
 			"The receiver reads those, and cannot see what else is gone: %s", r.Durable, cutRemedy),
 	})
@@ -165,24 +223,19 @@ func (r *reader) confirm(ctx context.Context) (position.Position, error) {
 	return p, err
 }
 
-// lose reports the loss of n sequences after the position.
-func (r *reader) lose(ctx context.Context, n uint64, reason string) error {
-	lost := receive.Loss{ID: r.lossID("trimmed", r.at.seq+1), Topic: r.Stream, Reason: reason}
-	if !r.filtered() {
-		lost.Messages = int64(n) //nolint:gosec // no stream has that many messages
+// since returns a time before which the stream has got no message after a mark.
+func (r *reader) since(at mark) time.Time {
+	var stamp time.Time
+	if at.stamp != 0 {
+		stamp = time.Unix(0, at.stamp)
 	}
-	return r.memory.Lost(ctx, lost)
+	return track.Since(stamp, r.memory.Past())
 }
 
-// replayAdvice tells how producers send the messages after a position again.
-func replayAdvice(p position.Position) string {
-	since := p.Moved
-	at, _ := markOf(p)
-	if at.stamp != 0 && at.stamp < since.UnixNano() { // the consumer was behind
-		since = time.Unix(0, at.stamp)
-	}
-	since = since.Add(-time.Minute) // the producers have other clocks
-	return fmt.Sprintf("To send them again, run this on each producer's outbox: outbox replay --since %s", since.UTC().Format(time.RFC3339))
+// sincePosition is like since, for a stored position.
+func (r *reader) sincePosition(p position.Position) time.Time {
+	at, _ := markOf(p) // a damaged one has no time
+	return r.since(at)
 }
 
 // between counts the sequences after low and up to high that the sorted batch has.

@@ -104,7 +104,7 @@
 //
 // The source reports a [receive.Loss] in these cases:
 //
-//   - The stream's limits or a purge drop unread messages. The server does not say which subjects it dropped,
+//   - The stream's limits or a purge drop unread messages, even while the backlog is full. The server does not say which subjects it dropped,
 //     so a source with a filter reports a possible loss if it was stopped or behind.
 //   - The database loses messages that the stream has removed.
 //   - The durable of an interest stream is deleted while messages wait or arrive.

@@ -74,7 +74,7 @@ func (r *reader) createMissing(ctx context.Context, start time.Time, past receiv
 	if err != nil {
 		return err
 	}
-	here, _, err := r.namesakes(ctx, all)
+	here, others, err := r.namesakes(ctx, all)
 	if err != nil {
 		return err
 	}
@@ -86,11 +86,11 @@ func (r *reader) createMissing(ctx context.Context, start time.Time, past receiv
 	case len(here) > 0 && !here[0].Stale:
 		return r.restore(ctx, here[0].at.seq+1)
 	case !past.Resume.IsZero():
-		err = r.memory.Lost(ctx, loss.Vanished(r.Stream, r.String(), past))
+		err = r.reportVanished(ctx, loss.Vanished(r.Stream, r.String(), past), slices.Concat(here, others))
 		start = slices.MaxFunc([]time.Time{start, past.Resume}, time.Time.Compare)
 		create = r.restore
 	case past.Joined:
-		err = r.memory.Lost(ctx, loss.VanishedEarly(r.Stream, r.String()))
+		err = r.reportVanished(ctx, loss.VanishedEarly(r.Stream, r.String()), slices.Concat(here, others))
 	}
 	if err != nil {
 		return err
@@ -101,6 +101,20 @@ func (r *reader) createMissing(ctx context.Context, start time.Time, past receiv
 	}
 	return create(ctx, seq)
 }
+
+// reportVanished reports the loss of a durable, before another one is created.
+func (r *reader) reportVanished(ctx context.Context, lost receive.Loss, earlier []namesake) error {
+	var last namesake
+	if len(earlier) > 0 {
+		last = slices.MaxFunc(earlier, byMove)
+	}
+	lost.Since = r.since(last.at)
+	// An interest stream keeps nothing until then, so a mend would miss the messages that come while it runs.
+	lost.Lasting = lost.Lasting || r.settings == nil || r.retains(jetstream.InterestPolicy)
+	return r.memory.Lost(ctx, lost)
+}
+
+func byMove(a, b namesake) int { return a.Moved.Compare(b.Moved) }
 
 // A namesake is the position of another durable with the same names.
 type namesake struct {
@@ -202,10 +216,8 @@ func (r *reader) inherit(ctx context.Context, v view, earlier namesake) (mark, e
 	}
 	hasAll := v.gone == earlier.at.seq && v.NumPending == minus(v.last, v.gone)
 	if r.retains(jetstream.InterestPolicy) && v.last > earlier.at.seq && !hasAll {
-		err := r.memory.Lost(ctx, receive.Loss{
-			ID: r.lossID("trimmed", earlier.at.seq+1), Topic: r.Stream,
-			Reason: fmt.Sprintf("the %v has vanished for a time, and interest retention keeps no messages without it. %s", r.durable, replayAdvice(earlier.Position)),
-		})
+		reason := fmt.Sprintf("the %v has vanished for a time, and interest retention keeps no messages without it", r.durable)
+		err := r.memory.Lost(ctx, r.rangeLoss(earlier.Position, earlier.at.seq, v.gone, reason))
 		if err != nil {
 			return mark{}, err
 		}
@@ -227,13 +239,12 @@ func (r *reader) reportReplaced(ctx context.Context, v view, others []namesake) 
 	if len(others) == 0 || r.wasMissing || !r.memory.Past().Joined {
 		return nil
 	}
-	last := slices.MaxFunc(others, func(a, b namesake) int { return a.Moved.Compare(b.Moved) })
+	last := slices.MaxFunc(others, byMove)
 	if last.Skip || last.Stale || last.Moved.After(r.created) || last.at.matches(v.ConsumerInfo) {
 		return nil
 	}
 	return r.memory.Lost(ctx, receive.Loss{
-		ID: r.lossID("replaced", last.Offset), Topic: r.Stream,
-		Reason: fmt.Sprintf("the %v is new, and the stream does not have the consumer's position. If the stream was created anew, its unread messages are gone. %s",
-			r.durable, replayAdvice(last.Position)),
+		ID: r.lossID("replaced", last.Offset), Topic: r.Stream, Since: r.since(last.at),
+		Reason: fmt.Sprintf("the %v is new, and the stream does not have the consumer's position. If the stream was created anew, its unread messages are gone", r.durable),
 	})
 }

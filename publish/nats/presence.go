@@ -16,7 +16,10 @@ type presence struct {
 }
 
 // begin notes that no message waits for the consumer.
-func (p *presence) begin() { p.set(time.Now().Add(longestAbsence)) }
+func (p *presence) begin() { p.beginAt(time.Now()) }
+
+// beginAt notes that no message has waited at t. A mend may have taken minutes since.
+func (p *presence) beginAt(t time.Time) { p.set(t.Add(longestAbsence)) }
 
 // end notes that messages may have to wait.
 func (p *presence) end() { p.set(time.Time{}) }

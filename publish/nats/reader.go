@@ -35,6 +35,7 @@ type reader struct {
 	filters  []string  // the durable's, at the last look
 	ledger   *ledger   // as of the last look
 	leads    track.Leads
+	stall    track.Stall[storing]
 	// wasMissing says that the reader has found no durable, and has reported what that means.
 	wasMissing bool
 	// joined says that the reader has called Waiting, so the consumer's past now includes this connection.
@@ -184,6 +185,7 @@ func (r *reader) follows(batch []*message) (uint64, bool) {
 
 // advance stores sorted messages, and moves the position to a mark. It first reports what the stream has dropped on the way.
 func (r *reader) advance(ctx, link context.Context, batch []*message, to mark) error {
+	began := time.Now() // a mend may take as long as a Store
 	if err := r.reportDropped(link, batch, to.seq); err != nil {
 		return err
 	}
@@ -193,7 +195,9 @@ func (r *reader) advance(ctx, link context.Context, batch []*message, to mark) e
 			deliveries = append(deliveries, m.delivery(r.Stream))
 		}
 	}
-	began := time.Now()
+	if len(batch) > 0 {
+		defer r.stall.Begin(storing{from: r.at, to: to, first: batch[0].time, filtered: r.filtered()})()
+	}
 	if err := r.tracker.Store(ctx, deliveries, r.move(r.at.offset(), to)); err != nil {
 		return err
 	}
@@ -219,6 +223,7 @@ func (r *reader) advance(ctx, link context.Context, batch []*message, to mark) e
 // keepReporting runs beside the reader, which may wait in Store for hours.
 func (r *reader) keepReporting(ctx context.Context) {
 	for backoff.Sleep(ctx, lookEvery) {
+		_ = r.reportOverrun(ctx) // the next round tries again, and the reader reports the loss before it goes on
 		info, err := r.info(ctx)
 		if err == nil {
 			r.report(info)

@@ -138,7 +138,7 @@ func (r *reader) checkFirstFilter(ctx context.Context, at mark, past receive.Pas
 	if err != nil || !lacks {
 		return err
 	}
-	return r.reportPassed(ctx, r.filters, at.seq)
+	return r.reportPassed(ctx, r.filters, from-1, at.seq)
 }
 
 // resumeLedger moves the lines to a mark that has no tag. If the inbox lacks messages on the way, the filter was
@@ -167,7 +167,7 @@ func (r *reader) resumeLedger(ctx context.Context, v view, at mark) error {
 		}
 	default: // the user's own worker may have handled them
 		l.setFilter(kept, at.seq)
-		return r.reportPassed(ctx, kept, at.seq)
+		return r.reportPassed(ctx, kept, from, at.seq)
 	}
 	return nil
 }
@@ -190,12 +190,20 @@ func (r *reader) inboxLacks(ctx context.Context, filters []string, low, high uin
 	return false, nil
 }
 
-// reportPassed reports messages up to end that the consumer lacks. It may not read them, because they may be skipped on purpose.
-func (r *reader) reportPassed(ctx context.Context, subjects []string, end uint64) error {
+// reportPassed reports messages after low and up to end that the consumer lacks. It may not read them, because they may be skipped on purpose.
+func (r *reader) reportPassed(ctx context.Context, subjects []string, low, end uint64) error {
+	first, err := r.after(ctx, low, subjects, heads{})
+	if err != nil {
+		return err
+	}
+	since := r.since(mark{})
+	if first != nil {
+		since = first.time
+	}
 	return r.memory.Lost(ctx, receive.Loss{
-		ID: r.lossID("gained", tagOf(subjects)), Topic: r.Stream,
+		ID: r.lossID("gained", tagOf(subjects)), Topic: r.Stream, Since: since, Lasting: true,
 		Reason: fmt.Sprintf("the %v has passed messages of %s before sequence %d that are not stored, as when it gains a subject. "+
-			"The receiver cannot tell whether they were skipped on purpose. To get them, run outbox replay on each producer's outbox",
+			"The receiver cannot tell whether they were skipped on purpose",
 			r.durable, strings.Join(subjects, ","), end+1),
 	})
 }

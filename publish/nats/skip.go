@@ -10,7 +10,7 @@ import (
 
 // skip returns the mark at which the durable goes on.
 func (r *reader) skip(ctx context.Context, v view) (mark, error) {
-	r.presence.begin()
+	r.presence.beginAt(r.asked)
 	at := mark{seq: v.gone, number: v.AckFloor.Consumer}
 	if v.last == 0 && v.NumAckPending == 0 { // an empty stream may not show its bounds
 		at.seq = v.Delivered.Stream
@@ -62,9 +62,10 @@ func (r *reader) skipAgain(ctx context.Context, p position.Position, from mark, 
 		return from, err
 	}
 	err = r.memory.Lost(ctx, receive.Loss{
-		ID: r.lossID("skipped", p.Moved.UnixNano()), Topic: r.Stream,
+		ID: r.lossID("skipped", p.Moved.UnixNano()), Topic: r.Stream, Since: next.time,
+		Lasting: true, // only the operator knows what was meant to be skipped
 		Reason: fmt.Sprintf("a restore or a failover has brought back a skip of the %v. The receiver skips the sequences %d to %d, which are older than the skip, "+
-			"but the last of them may have been waiting then. To read those, create the durable anew at the first that you need", r.durable, next.seq, end),
+			"but the last of them may have been waiting then", r.durable, next.seq, end),
 	})
 	if err != nil {
 		return from, err

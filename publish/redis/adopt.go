@@ -36,7 +36,9 @@ func (r *reader) skip(ctx context.Context, v view, p position.Position) (mark, e
 	if !stored.Positions[p.Key].Skip { // another instance has just started
 		return at, errInDoubt
 	}
-	return v.mark(), r.memory.Lost(ctx, r.passedLoss(v.delivered))
+	lost := r.passedLoss(at.id, v.delivered)
+	lost.Lasting = true // only the operator knows what was meant to be skipped
+	return v.mark(), r.memory.Lost(ctx, lost)
 }
 
 // refresh adopts the group for a stale position, unless the inbox shows that no receiver has stored the next entry.
@@ -105,7 +107,7 @@ func (r *reader) checkStored(ctx context.Context, after, last entryID, expected 
 	if !expected {
 		return err
 	}
-	return r.memory.Lost(ctx, r.passedLoss(newest.id))
+	return r.memory.Lost(ctx, r.passedLoss(after, newest.id))
 }
 
 // expects reports whether an entry was meant for the consumer, and the inbox would still remember it. If the

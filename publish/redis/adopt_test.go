@@ -40,7 +40,7 @@ func TestRestoredSkipOfNumberedEntriesIsReported(t *testing.T) {
 		b.add(t, orders, 6, 15, 0)
 		b.steal(t, 7)
 		d.drain(b, 15)
-		d.expect("1-5 13-15", "XGROUP SETID")
+		d.expect("1-5 13-15", "has passed entries")
 	})
 }
 
@@ -55,7 +55,7 @@ func TestBackupFromBeforeTheFirstPositionIsReported(t *testing.T) {
 		d.drain(b, 10)
 		d.restore(backup)
 		d.drain(b, 10)
-		d.expect("6-10", "XGROUP SETID")
+		d.expect("6-10", "has passed entries")
 	})
 }
 
@@ -84,7 +84,7 @@ func TestStalePositionGoesBack(t *testing.T) {
 	t.Run("numbered", func(t *testing.T) {
 		onBoth(t, func(t *testing.T, b *broker, d *database) {
 			goBack(t, b, d, func(first, last int) { b.add(t, orders, first, last, 0) })
-			d.expect("1-5 11-15", "XGROUP SETID")
+			d.expect("1-5 11-15", "has passed entries")
 		})
 	})
 }
@@ -103,6 +103,6 @@ func TestBackupFromBeforeTheFirstRunIsReported(t *testing.T) {
 		d.past.Recent = time.Now()
 		b.addTimed(t, 6, 10)
 		d.drain(b, 10)
-		d.expect("6-10", "XGROUP SETID")
+		d.expect("6-10", "has passed entries")
 	})
 }

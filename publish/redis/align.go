@@ -108,7 +108,7 @@ func (r *reader) place(ctx context.Context, v view, o origin, past receive.Past)
 		if v.pending > 0 { // an instance may hold what is gone, so the next batch decides
 			return at, nil
 		}
-		err = r.memory.Lost(ctx, r.trimLoss(at, v.removed))
+		err = r.memory.Lost(ctx, r.trimLoss(r.key, at, v.removed))
 		if err != nil {
 			return at, err
 		}
@@ -132,9 +132,7 @@ func (r *reader) followBack(ctx context.Context, at mark) (mark, error) {
 	back := v.mark()
 	at = at.furthest()
 	if v.endsBefore(at.id) {
-		r.log.WarnContext(ctx, "Redis has lost a stream's newest entries, as in a failover: have the producers replay any that were not read yet",
-			"stream", r.stream, "read", at.id.String(), "end", v.last.String())
-		return back, nil
+		return back, r.memory.Lost(ctx, r.endLoss(at.id))
 	}
 	r.tracker.LogRewind(ctx, "stream", r.stream, "position", at.id.String(), "group", back.id.String())
 	back.peak, back.peakCount = at.id, at.count

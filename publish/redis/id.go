@@ -45,6 +45,14 @@ func (id entryID) isTime() bool {
 	return year2000.before(id) && id.before(tomorrow)
 }
 
+// time returns the time in id, or zero.
+func (id entryID) time() time.Time {
+	if !id.isTime() {
+		return time.Time{}
+	}
+	return time.UnixMilli(int64(id.ms)) //nolint:gosec // it is before tomorrow
+}
+
 // isAfter reports whether id is a time, and later than t.
 func (id entryID) isAfter(t time.Time) bool { return id.isTime() && endID(t).before(id) }
 

@@ -218,7 +218,7 @@ func TestBackupWithoutAPositionIsReported(t *testing.T) {
 		b.steal(t, 1)
 		b.take(t, 1)
 		d.drain(b, 901)
-		d.expect("1-5 900-901", "XGROUP SETID")
+		d.expect("1-5 900-901", "has passed entries")
 	})
 }
 
@@ -234,7 +234,7 @@ func TestOnlyARecentEntryMustBeStored(t *testing.T) {
 			clear(d.positions)
 			d.run(b.source(t, "", orders))()
 		}
-		d.expect("", "XGROUP SETID")
+		d.expect("", "has passed entries")
 	})
 }
 

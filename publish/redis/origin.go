@@ -81,6 +81,7 @@ func (r *reader) createGroup(ctx context.Context, v view, o origin, past receive
 		}
 		hadGroup := past.Joined || !past.Resume.IsZero() || o.Offset != ""
 		if hadGroup && !o.reported {
+			vanished.Since, vanished.OneTopic = r.since(markOf(o.Position).id), true
 			err = r.memory.Lost(ctx, vanished)
 		}
 		if err != nil {

@@ -174,7 +174,7 @@ func TestRedisGoesBackAndUsesIDsAgain(t *testing.T) {
 		d.drain(b, 12)
 		d.restore(backup)
 		d.drain(b, 12)
-		d.expect("1-12")
+		d.expect("1-12", "newest entries")
 	})
 }
 

@@ -39,7 +39,8 @@ type reader struct {
 	looked  string      // the position at the last look; only the watcher uses it
 	step    int         // how many entries to ask for at once
 	asked   time.Time   // when the reader last began to align
-	waits   bool        // the position is undecided
+	stall   track.Stall[storing]
+	waits   bool // the position is undecided
 }
 
 // progress is what a reader knows about one incarnation of its stream.

@@ -29,4 +29,5 @@ func recoverFromTrims(t *testing.T, b *broker) {
 		Lose:   func(ctx context.Context, topic, _ string) error { return b.do(ctx, "xtrim", topic, "maxlen", 0) },
 	}
 	recoverytest.Run(t, broker)
+	recoverytest.RunFull(t, broker)
 }

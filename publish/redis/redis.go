@@ -17,7 +17,7 @@
 //     and XCFGSET raises both limits.
 //
 // If no message may be lost, use another broker, or retain messages in the outbox long enough
-// to replay them.
+// for consumers to catch up.
 //
 // # The server's settings
 //
@@ -104,11 +104,12 @@
 //
 // The source reports a [receive.Loss] in these cases:
 //
-//   - A trim drops unread entries. Counting them needs Redis 7. If the group began in the middle of the stream
+//   - A trim drops unread entries, even while the backlog is full. Counting them needs Redis 7. If the group began in the middle of the stream
 //     or was moved there, the number is unknown until the source has caught up.
 //   - An entry is dropped after an instance has read it, and the database lacks it.
 //   - The stream is deleted or replaced. The source reads again from a day ago, or from when it last caught up if that is
 //     earlier. If the entries' ids are not timestamps, it starts at the oldest entry.
+//   - The stream ends before the position, as after a failover or a crash of Redis. Unread entries may have followed.
 //   - Another consumer uses the group, even one with a clone of the database. The source also reads what another
 //     outbox's consumer took.
 //   - There is no position, and the group is deleted or has passed recent entries that the database lacks. If those
@@ -116,8 +117,7 @@
 //
 // It cannot detect these:
 //
-//   - A failover or a crash of Redis takes unread entries. No later entry is skipped. The source logs a warning
-//     if the stream ends before its position.
+//   - A failover or a crash of Redis takes unread entries, and the stream still reaches the position. No later entry is skipped.
 //   - XDEL removes an unread entry from the middle of the stream.
 //   - A restored backup holds a pending "outbox skip", which then also covers older entries that were not skipped.
 //   - A backup from before the stream's first use is restored, while the source is stopped and the last entry

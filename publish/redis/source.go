@@ -26,7 +26,7 @@ type SourceConfig struct {
 	Streams []string
 	// Group names the consumer group that all instances share. Default: the consumer's name.
 	Group string
-	// Logger gets a warning if the user lacks a permission to look for losses, or if a stream has gone back. Default: [slog.Default].
+	// Logger gets a warning if the user lacks a permission to look for losses. Default: [slog.Default].
 	Logger *slog.Logger
 }
 

@@ -90,7 +90,7 @@ func (r *reader) advance(ctx context.Context, s span) error {
 	count := s.extent.countBefore(s.batch)
 	var losses []receive.Loss
 	if s.extent.skips(s.from, count) {
-		losses = append(losses, r.trimLoss(s.from, count))
+		losses = append(losses, r.trimLoss(r.key, s.from, count))
 	}
 	fresh := slices.IndexFunc(s.batch, func(e record) bool { return s.from.peak.before(e.id) })
 	if s.batch[0].gone && fresh >= 0 {
@@ -108,6 +108,14 @@ func (r *reader) advance(ctx context.Context, s span) error {
 	return r.store(ctx, s.batch, s.from, s.from.past(s.batch))
 }
 
+// storing describes a batch that is being stored.
+type storing struct {
+	key         position.Key
+	from, first entryID // the position, and the first entry
+	to          mark
+	entries     int64
+}
+
 // store stores a batch and moves the position, in one transaction.
 func (r *reader) store(ctx context.Context, batch []record, from, to mark) error {
 	deliveries := make([]receive.Delivery, 0, len(batch))
@@ -115,6 +123,9 @@ func (r *reader) store(ctx context.Context, batch []record, from, to mark) error
 		if !batch[i].gone {
 			deliveries = append(deliveries, batch[i].delivery(r.stream))
 		}
+	}
+	if len(batch) > 0 {
+		defer r.stall.Begin(storing{key: r.key, from: from.id, first: batch[0].id, to: to, entries: int64(len(batch))})()
 	}
 	err := r.tracker.Store(ctx, deliveries, r.move(from.id.String(), to))
 	if err == nil {

@@ -38,6 +38,7 @@ func (c *consumer) watch(ctx context.Context, readers []*reader, sink receive.Si
 
 // look tells each reader to align whose position has moved or differs from its group. It tells the sink what waits.
 func (c *consumer) look(ctx context.Context, readers []*reader, sink receive.Sink) error {
+	viewed := time.Now()
 	views := make([]view, len(readers))
 	for i, r := range readers {
 		v, err := r.view(ctx)
@@ -61,6 +62,9 @@ func (c *consumer) look(ctx context.Context, readers []*reader, sink receive.Sin
 		r.looked = p.Offset
 		if moved || !aligned(v, p) {
 			r.inDoubt.Store(true)
+		}
+		if err := r.checkOverrun(ctx, v, p, viewed); err != nil {
+			return r.explain(err)
 		}
 		n, err := r.waiting(ctx, v, p)
 		if err != nil {

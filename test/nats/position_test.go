@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"testing"
 	"time"
 
@@ -112,12 +111,11 @@ func TestSourceRepairsItsDatabase(t *testing.T) {
 	})
 }
 
-// The database has lost messages that the stream has removed. The report tells from when to replay them.
+// The database has lost messages that the stream has removed. The report tells when they begin.
 func TestSourceCannotReadAgain(t *testing.T) {
 	level.Long(t, "runs many sources")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{Users: blindUser})
-	const advice = "outbox replay --since "
 	count := map[bool]int64{false: 20} // by filtered
 	for _, retention := range []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.InterestPolicy, jetstream.WorkQueuePolicy} {
 		t.Run(retention.String(), func(t *testing.T) {
@@ -138,14 +136,12 @@ func TestSourceCannotReadAgain(t *testing.T) {
 				restore()
 				s.send(1, 0)
 				s.awaitAll()
-				s.wantLoss(m, count[filtered], advice)
+				s.wantLoss(m, count[filtered], "has dropped messages")
 				if s.t.Failed() {
 					return
 				}
-				_, text, _ := strings.Cut(m.losses[0].Reason, advice)
-				since, err := time.Parse(time.RFC3339, text[:len("2006-01-02T15:04:05Z")])
-				if err != nil || since.After(saved) || since.Before(began.Add(-2*time.Minute)) {
-					s.t.Errorf("the advice is to replay since %s, want shortly before %v", text, saved)
+				if since := m.losses[0].Since; since.After(saved) || since.Before(began) {
+					s.t.Errorf("the loss begins at %v, want shortly before %v", since, saved)
 				}
 			})
 		})
@@ -156,7 +152,7 @@ func TestSourceCannotReadAgain(t *testing.T) {
 		s.awaitMemory(m, "a loss", func() bool { return len(m.losses) > 0 })
 		s.send(1, 0)
 		s.awaitAll()
-		s.wantLoss(m, 0, advice)
+		s.wantLoss(m, 0, "has dropped messages")
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/level"
@@ -31,24 +32,29 @@ type Broker struct {
 // Run runs the scenarios as parallel subtests of t.
 func Run(t *testing.T, b Broker) {
 	t.Helper()
-	t.Run("Mend", func(t *testing.T) { mend(t, b, 1) })
+	t.Run("Mend", func(t *testing.T) { mend(t, b, 1, 0) })
 	t.Run("MendWithTwoInstances", func(t *testing.T) {
 		level.Long(t, "repeats a scenario")
-		mend(t, b, 2)
+		mend(t, b, 2, 0)
+	})
+	t.Run("SlowMend", func(t *testing.T) {
+		level.Long(t, "waits until the broker has given up on the instances")
+		mend(t, b, 2, 40*time.Second)
 	})
 	t.Run("CatchUp", func(t *testing.T) { catchUp(t, b) })
 }
 
-// mend has a consumer that names its producer.
-func mend(t *testing.T, b Broker, instances int) {
+// mend has a consumer that names its producer. That producer's log does not answer for a time.
+func mend(t *testing.T, b Broker, instances int, silence time.Duration) {
 	t.Parallel()
 	s := newShop(t, b)
 	billing := s.newService("billing")
-	billing.receive.Producers = []receive.Producer{s.producer()}
+	billing.receive.Producers = []receive.Producer{s.slowProducer(silence)}
 	mailer := s.suffer(billing)
 	for range instances {
 		billing.start()
 	}
+	s.ship(keys...)
 	billing.awaitSteps(s.since(billing))
 	s.ship(keys...)
 	s.finish(billing, s.since(billing), mailer)
@@ -121,6 +127,7 @@ func RunFull(t *testing.T, b Broker) {
 
 // loseWhileFull returns a running consumer that is paused and full, and for which the broker has dropped messages.
 func loseWhileFull(t *testing.T, b Broker, named bool) (_ *shop, _ *service, resume func()) {
+	level.Long(t, "waits until the source looks at a stalled reader")
 	t.Parallel()
 	s := newShop(t, b)
 	billing := s.newService("billing")
@@ -135,10 +142,7 @@ func loseWhileFull(t *testing.T, b Broker, named bool) (_ *shop, _ *service, res
 		s.ship(keys...)
 		return billing.awaitFullOrStored()
 	})
-	for range receive.Batch/len(keys) + 1 { // more than the instance can hold
-		s.enqueue(keys...)
-	}
-	s.ship(keys...)
+	s.ship(slices.Repeat(keys, receive.Batch/len(keys)+2)...) // more than the instance can hold
 	s.must(b.Lose(t.Context(), s.topic, billing.name))
 	return s, billing, resume
 }

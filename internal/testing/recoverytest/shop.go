@@ -3,12 +3,16 @@ package recoverytest
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"io"
+	"maps"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
@@ -68,21 +72,38 @@ func (s *shop) producer() receive.Producer {
 	return receive.Producer{Outbox: s.outbox, Topics: []string{s.topic}}
 }
 
+// slowProducer is like producer, but its log fails for a time, from the first statement on.
+func (s *shop) slowProducer(silence time.Duration) receive.Producer {
+	first := sync.OnceValue(time.Now)
+	db := sqlhook.Open(s.outbox.DB(), sqlhook.Hooks{Before: func(sqlhook.Statement) error {
+		if time.Since(first()) < silence {
+			return errors.New("no answer")
+		}
+		return nil
+	}})
+	s.t.Cleanup(func() { _ = db.Close() })
+	p := s.producer()
+	var err error
+	p.Outbox, err = outbox.New(db, s.outbox.Dialect(), outbox.Config{})
+	s.must(err)
+	return p
+}
+
 // enqueue adds the next step of each key.
 func (s *shop) enqueue(keys ...string) {
 	s.t.Helper()
-	for _, key := range keys {
-		s.last[key]++
-		s.shipped++
-	}
+	var last map[string]int
 	s.must(s.outbox.InTx(s.t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
+		last = maps.Clone(s.last)
 		for _, key := range keys {
-			if _, err := s.step.Enqueue(ctx, s.outbox, tx, key, s.last[key]); err != nil {
+			last[key]++
+			if _, err := s.step.Enqueue(ctx, s.outbox, tx, key, last[key]); err != nil {
 				return err
 			}
 		}
 		return nil
 	}))
+	s.last, s.shipped = last, s.shipped+int64(len(keys))
 }
 
 // ship is like enqueue, and runs a relay until the broker has all messages.
