@@ -16,7 +16,7 @@ import (
 // started first.
 func Shared(topic, what string) receive.Loss {
 	return receive.Loss{
-		ID: hourlyID("shared", what), Topic: topic,
+		ID: hourlyID("shared", what), Topic: topic, Lasting: true,
 		Reason: fmt.Sprintf("another consumer also uses the %s, so each gets only some messages: stop the other one, or give it its own name", what),
 	}
 }
@@ -37,7 +37,7 @@ func VanishedEarly(topic, what string) receive.Loss {
 	return receive.Loss{
 		ID: hourlyID("vanished early", what), Topic: topic,
 		Reason: fmt.Sprintf("the %s has vanished before the consumer had caught up. The receiver starts again as a new consumer does. "+
-			"If the broker has also dropped the messages that were waiting, send them again", what),
+			"The broker may also have dropped the messages that were waiting", what),
 	}
 }
 
@@ -49,7 +49,7 @@ func Expired(queue string, caughtUp time.Time, retention time.Duration, setting 
 	}
 	return receive.Loss{
 		ID: fmt.Sprint("expired ", caughtUp.Truncate(time.Hour).Unix()), Topic: queue,
-		Reason: fmt.Sprintf("the consumer has not caught up since %s, and the broker drops messages after %v. Some since then may be gone: send them again, and raise %s",
+		Reason: fmt.Sprintf("the consumer has not caught up since %s, and the broker drops messages after %v. Some since then may be gone: raise %s",
 			caughtUp.UTC().Format(time.RFC3339), retention, setting),
 	}
 }
