@@ -348,6 +348,7 @@ func TestVerifyFindsTheGapOfARestore(t *testing.T) {
 
 		a.fixture = startOn(a.t, a.o, receive.Config{})
 		a.count(1)
+		time.Sleep(time.Second)
 		a.want(receive.CannotKnow, 1, "lost:waiting queued:waiting")
 		a.store(queued...)
 		a.caughtUp()
