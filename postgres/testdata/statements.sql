@@ -1002,6 +1002,10 @@ SELECT i.message_id FROM unnest($2::text[]) AS n (id),
 WHERE (SELECT count(set_config(s.name, $4::text, true)) FROM unnest($3::text::text[]) AS s (name)
     WHERE current_setting(s.name) = '0' OR current_setting(s.name)::interval > $4::text::interval) IS NOT NULL
 
+-- recordedFrom --
+SELECT message_id FROM "Odd ""x"""."order_inbox", generate_subscripts('{1}'::int[], 1)
+WHERE consumer = $1::text AND message_id BETWEEN $2::text AND $3::text ORDER BY message_id LIMIT 2000
+
 -- forget --
 WITH gone AS (
     DELETE FROM "Odd ""x"""."order_inbox"

@@ -86,6 +86,10 @@ func TestVerify(t *testing.T) {
 				exec(t, billing, "DROP TABLE {"+table+"}")
 			}
 			want(acme, receive.CannotKnow, "607 published: 600 handled, 0 ignored, 0 dead, 0 waiting, 0 missing, 7 unknown")
+			if pair[1] == "postgres" { // now the records between the ids are too many to read
+				exec(t, billing, "INSERT INTO {inbox} (consumer, message_id) SELECT 'billing', message_id || n FROM {inbox}, generate_series(1, 9) n")
+				want(acme, receive.CannotKnow, "607 published: 600 handled, 0 ignored, 0 dead, 0 waiting, 0 missing, 7 unknown")
+			}
 		})
 	}
 }

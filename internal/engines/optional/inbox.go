@@ -19,6 +19,15 @@ type Tracker interface {
 	NoTransaction(err error) bool
 }
 
+// A Ranger reads neighboring records of the inbox far faster than it looks for each.
+type Ranger interface {
+	// RecordedFrom returns the consumer's committed ids from first to last, sorted by their bytes. It returns only the first [RangeLimit].
+	RecordedFrom(ctx context.Context, db dialect.DB, consumer, first, last string) ([]string, error)
+}
+
+// RangeLimit is the most ids that a [Ranger] returns. It reads that many about as fast as it looks for [dialect.MaxList].
+const RangeLimit = 4 * dialect.MaxList
+
 // An Interleaver is a store with a driver that open rows can harm. Any other [dialect.Verifier] is taken to be safe.
 type Interleaver interface {
 	// Interleaves reports whether a transaction of db can still commit after it got a statement while it had open rows.

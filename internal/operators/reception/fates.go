@@ -10,7 +10,6 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
@@ -266,18 +265,4 @@ func (f *Fates) rows(ctx context.Context, table dialect.Table, ids []uuid.UUID, 
 		}
 		return err
 	})
-}
-
-// inParts calls do for parts of n elements, until it has succeeded for each.
-func (c *Consumer) inParts(ctx context.Context, n int, do func(from, to int) error) (err error) {
-	for from := 0; from < n && err == nil; {
-		err = c.size.Do(ctx, c.engine, min(n-from, dialect.MaxList), func(most int) error {
-			err := batchsize.Insist(ctx, c.engine.Dialect, func() error { return do(from, from+most) })
-			if err == nil {
-				from += most
-			}
-			return err
-		})
-	}
-	return err
 }

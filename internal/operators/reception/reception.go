@@ -4,9 +4,7 @@
 package reception
 
 import (
-	"bytes"
 	"context"
-	"database/sql"
 	"slices"
 	"time"
 
@@ -32,6 +30,7 @@ type Consumer struct {
 	tables *sqlrepair.Tables
 	names  []string // under which the inbox may have a message
 	size   batchsize.Size
+	ranges rest
 }
 
 // Open reads the consumer's names and reports.
@@ -98,34 +97,6 @@ func (c *Consumer) Has(ctx context.Context, ids [][16]byte) (map[[16]byte]bool, 
 
 // DeadID returns the id under which a receiver keeps a message that it has refused, such as an oversized one.
 func DeadID(id [16]byte) uuid.UUID { return uuid.NewSHA1(id, nil) }
-
-// Recorded returns those of the ids that the inbox has under a name.
-func (c *Consumer) Recorded(ctx context.Context, name string, ids []uuid.UUID) (map[uuid.UUID]bool, error) {
-	return c.recordedAs(ctx, name, "", ids)
-}
-
-// recordedAs is like Recorded for records that have a prefix before the id.
-func (c *Consumer) recordedAs(ctx context.Context, name, prefix string, ids []uuid.UUID) (map[uuid.UUID]bool, error) {
-	ids = slices.Clone(ids)
-	slices.SortFunc(ids, func(a, b uuid.UUID) int { return bytes.Compare(a[:], b[:]) }) // as their texts sort
-	ids = slices.Compact(ids)
-	texts := make([]string, len(ids))
-	for i, id := range ids {
-		texts[i] = prefix + id.String()
-	}
-	recorded := make(map[uuid.UUID]bool, len(ids))
-	return recorded, c.inParts(ctx, len(ids), func(from, to int) error {
-		return c.engine.SQL().Read(ctx, c.box.DB(), func(tx *sql.Tx) error {
-			found, err := c.engine.RecordedAll(ctx, tx, name, texts[from:to])
-			for i := 0; i < len(found) && err == nil; i++ {
-				if found[i] {
-					recorded[ids[from+i]] = true
-				}
-			}
-			return err
-		})
-	})
-}
 
 // youngest is the age up to which no inbox is purged, with an hour to spare for clocks.
 const youngest = 7*24*time.Hour - time.Hour
