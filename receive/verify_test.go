@@ -549,5 +549,14 @@ func TestVerifyRefuses(t *testing.T) {
 			a.t.Errorf("got %v, want ErrNotReady", err)
 		}
 		try("no consumer has run", receive.Producer{Outbox: a.o, Topics: from.Topics}, a.p.o, a.opts)
+
+		a.store(a.p.ship("k")...)
+		a.stop()
+		a.exec("UPDATE outbox_lane SET owner = 'outbox moving here'")
+		if _, err := receive.Verify(a.t.Context(), from, a.o, a.opts); !errors.Is(err, outbox.ErrNotReady) {
+			a.t.Errorf("got %v during a move, want ErrNotReady", err)
+		}
+		a.exec("DELETE FROM outbox_receiver")
+		try("only show what has arrived", from, a.o, a.opts)
 	})
 }

@@ -56,18 +56,26 @@ func (l *Log) awaitSettles(ctx context.Context) error {
 	}
 }
 
-// leases returns the lanes' rows. It refuses both sides of a move, since either may lack messages.
+// leases returns the lanes' rows, unless a move holds them.
 func (l *Log) leases(ctx context.Context) (leases []sqlrepair.Lease, err error) {
 	err = l.read(ctx, func(ctx context.Context) error {
 		leases, err = l.tables.Leases(ctx)
 		return err
 	})
+	if err != nil {
+		return nil, err
+	}
+	return leases, RefuseMove(leases)
+}
+
+// RefuseMove returns an error for both sides of a move, since either may lack messages.
+func RefuseMove(leases []sqlrepair.Lease) error {
 	for _, lease := range leases {
 		if owner := string(lease.Owner); frozen.IsMove(owner) {
-			return nil, fmt.Errorf("%w: %s: read the outbox at its new place, once the move has ended", engine.ErrNotReady, owner)
+			return fmt.Errorf("%w: %s: read the outbox at its new place, once the move has ended", engine.ErrNotReady, owner)
 		}
 	}
-	return leases, err
+	return nil
 }
 
 // Stalled reports whether a waiting message may have been published by a relay that has stopped without settling it.

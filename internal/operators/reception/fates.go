@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
+	"github.com/outbox-suite/outbox/internal/operators/donelog"
 )
 
 // A Fate is what a consumer's tables show of a message. Of two that its rows and copies have, the higher counts.
@@ -74,6 +75,13 @@ func OpenFates(ctx context.Context, o *outbox.Outbox, name string) (*Fates, erro
 		f.Name = owners[0]
 	}
 	f.handlers = slices.Compact([]string{f.Name, o.Tables().Prefix})
+	leases, err := f.tables.Leases(ctx)
+	if err == nil {
+		err = donelog.RefuseMove(leases)
+	}
+	if err != nil {
+		return nil, err
+	}
 	return f, f.findUnfinished(ctx)
 }
 
@@ -98,6 +106,9 @@ func (f *Fates) openInbox(ctx context.Context) (err error) {
 			return &outbox.InvalidError{Field: "consumer", Reason: fmt.Sprintf("is required, because the inbox serves several, such as %q and %q", names[0], names[1])}
 		}
 		f.Name = names[0]
+	}
+	if f.Name == frozen.Receipts {
+		return &outbox.InvalidError{Field: "consumer", Reason: fmt.Sprintf("must not be %q, whose records only show what has arrived: start the consumer once, or give its name", f.Name)}
 	}
 	f.handlers = []string{f.Name}
 	return nil
