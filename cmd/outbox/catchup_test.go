@@ -160,8 +160,8 @@ func TestCatchUpAfterAPurgeNeverSucceeds(t *testing.T) {
 	g := newGap(t, cmdtest.Migrated(t), newBilling(t), "orders")
 	g.producer.OK("", "purge", "--older-than", "0")
 	g.send(newBilling(t), "orders", "d1")
-	ends(g.operator, 4, g.line("catch-up", "--dry-run"), "DOUBT: the producer has kept its messages only since")
-	ends(g.operator, 4, g.line("catch-up", "--json"), `"filled": 1`, "kept its messages only since")
+	ends(g.operator, exitNoVerdict, g.line("catch-up", "--dry-run"), "DOUBT: the producer has kept its messages only since")
+	ends(g.operator, exitNoVerdict, g.line("catch-up", "--json"), `"filled": 1`, "kept its messages only since")
 	g.handles("a1 a3 b1 d1")
 }
 
@@ -250,7 +250,7 @@ func TestCatchUpRefuses(t *testing.T) {
 	if _, err := os.Stat(missing); err == nil {
 		t.Error("the command has created the producer's file")
 	}
-	shows(t, ends(s, cli.ExitOK, strings.Fields("catch-up --since 1h --topic order"+from+to)).Err, "check --from, --topic and --since")
+	shows(t, ends(s, cli.ExitOK, strings.Fields("catch-up --since 1h --topic order"+from+to)).Err, "check --from, --topic and the times")
 	g.handles("a1 a3 b1")
 }
 
@@ -318,15 +318,16 @@ func TestReadersRole(t *testing.T) {
 	onEnginesWithUsers(t, func(t *testing.T, engine string, server *containers.Server) {
 		g := newGap(t, onServer(t, server), onServer(t, server), "orders")
 		producer, consumer := g.producer, g.consumer
+		g.handles("a1 a3 b1")
 		enqueueStates(producer, "orders", "b3")
-		producer.Refuse("--take-over", "database") // every table that the log has is in use
-		enqueueStates(producer, "orders", "c2")
+		producer.OK(`{"topic":"orders","type":"later","available_in":"9h"}`, "enqueue") // so that each table has rows
 
 		g.producer = loginWith(producer, engine, "producer")
 		g.operator.Fails(cli.ExitFailed, "", g.line("catch-up"), "producer: ", "reader role", "--reader-role")
 		reader := loginWith(producer, engine, "reader")
 		g.producer = reader
 		g.consumer = loginWith(consumer, engine, "operator")
+		ends(g.operator, cli.ExitFinding, g.line("verify"), "3 handled, 0 ignored, 0 dead, 0 waiting, 3 missing")
 		g.operator.Fails(cli.ExitFailed, "", g.line("catch-up"), "which the relay role needs")
 		g.consumer = loginWith(consumer, engine, "relay", "consumer")
 		g.operator.Fails(cli.ExitFailed, "", g.line("catch-up"), "which the operator role needs")

@@ -116,6 +116,8 @@ var steps = []step{
 	{need: linear, line: "status --prefix billing", analyze: true},
 	{need: linear, line: "relay --prefix billing --publish discard: --until-empty"},
 	{need: linear, line: "find --prefix billing --state published --topic orders --limit 0", analyze: true, lists: "orders.changed"},
+	{need: linear, line: "verify --from $DSN --to $DSN#prefix=billing --topic orders --since 9h", says: `\b$N published: $N handled`},
+	{need: linear, line: "verify --from $DSN --to $DSN#prefix=billing --topic stock --since 9h --json", code: cli.ExitFinding, lists: "stock.changed"},
 	{need: linear, line: "catch-up --from $DSN --to $DSN#prefix=billing --topic orders --since 9h --dry-run", says: `\b0 would be filled`},
 	{need: linear, line: "catch-up --from $DSN --to $DSN#prefix=billing --topic mails --since 9h", groups: 4, says: `\b[1-9]\d{2,} filled`},
 	{need: flat, line: "positions --prefix billing"},

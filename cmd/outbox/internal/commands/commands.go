@@ -15,7 +15,7 @@ var groups = []cli.Group{
 		operate.Migrate, operate.Enqueue, serve.Relay, serve.Receive, operate.Status, serve.UI,
 	}},
 	{Title: "Inspect and monitor", Commands: []cli.Command{
-		operate.Parked, operate.Find, operate.Show, operate.Health, operate.Positions, operate.Audit,
+		operate.Parked, operate.Find, operate.Show, operate.Health, operate.Verify, operate.Positions, operate.Audit,
 	}},
 	{Title: "Repair", Commands: []cli.Command{
 		operate.Requeue, operate.Edit, operate.Discard, operate.Undo, operate.Replay, operate.CatchUp, operate.Skip, operate.Reread,

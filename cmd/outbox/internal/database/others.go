@@ -21,11 +21,16 @@ const (
 
 // Check is like [outbox.Outbox.Check]. If the tables are missing, the error first names the other outboxes.
 func (o *Opened) Check(ctx context.Context) error {
+	return o.SuggestPrefix(ctx, o.AddressError(o.Outbox.Check(ctx)))
+}
+
+// SuggestPrefix is [Opened.Suggest] with the option that has chosen o's prefix.
+func (o *Opened) SuggestPrefix(ctx context.Context, err error) error {
 	option := "--prefix "
 	if o.whole {
 		option = "#prefix="
 	}
-	return o.Suggest(ctx, o.AddressError(o.Outbox.Check(ctx)), option, "")
+	return o.Suggest(ctx, err, option, "")
 }
 
 // Suggest puts advice before err, an error of Check, if the tables are missing and the schema has other

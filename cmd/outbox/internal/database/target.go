@@ -25,6 +25,7 @@ type Target struct {
 	Log                 *slog.Logger // gets the warnings of Check; nil drops them
 	InShop              bool         // a shop file chose the prefix, and not a flag
 	AnyVersion          bool         // Open accepts an older schema, which a producer can use
+	MayLackTables       bool         // Open accepts a database without the outbox, which may still have its inbox
 	dsnByFlag           bool
 	whole               bool // see At
 	overridesPrefix     bool // OUTBOX_PREFIX is set, so a command must name even the default
@@ -165,7 +166,7 @@ func (t *Target) Open(ctx context.Context, p *cli.Process) (*Opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.AnyVersion && o.onlyOutdated() {
+	if t.AnyVersion && o.onlyOutdated() || t.MayLackTables && o.Found.Version == 0 {
 		return o, nil
 	}
 	return o.checked(ctx)
@@ -179,7 +180,7 @@ func (t *Target) Examine(ctx context.Context, p *cli.Process) (*Opened, error) {
 		return nil, err
 	}
 	o, err := t.Inspect(ctx, p)
-	if err != nil || o.Found.Version > 0 {
+	if err != nil || o.Found.Version > 0 || t.MayLackTables {
 		return o, err
 	}
 	return o.checked(ctx) // the error names what is missing

@@ -126,7 +126,7 @@ func (c *catchUp) run(ctx context.Context, p *cli.Process) error {
 	return cmp.Or(err, verdictOf(result.Left > 0, len(report.Doubts) > 0))
 }
 
-const nothingPublished = "the producer has no published message of these topics in the span: check --from, --topic and --since"
+const nothingPublished = "the producer has no published message of these topics in the span: check --from, --topic and the times"
 
 // verdictOf returns the error for the exit code of a comparison. What is known to be wrong counts more than a doubt.
 func verdictOf(wrong, inDoubt bool) error {

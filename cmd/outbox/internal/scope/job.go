@@ -163,6 +163,18 @@ func (s *Scope) runOne(ctx context.Context, p *cli.Process, j Job, out *output) 
 	if err := j.Needs.check(ctx, o); err != nil {
 		return err
 	}
+	return j.report(ctx, p, o, out)
+}
+
+// RunOn does a job that has Fill for an outbox that is open, and prints the result.
+func (j Job) RunOn(ctx context.Context, p *cli.Process, o *database.Opened) error {
+	out := &output{w: p.Stdout, asJSON: j.AsJSON, heading: j.List}
+	j.Do = j.filling(out)
+	return j.report(ctx, p, o, out)
+}
+
+// report does the job for a single outbox, and prints the result.
+func (j Job) report(ctx context.Context, p *cli.Process, o *database.Opened, out *output) error {
 	r, err := j.do(ctx, p, o)
 	if r.Then != nil {
 		r, err = r.Then()

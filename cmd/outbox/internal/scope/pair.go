@@ -36,6 +36,8 @@ the topics too if the consumer's entry names its producers.`
 type PairFlags struct {
 	// Fills is set if the command stores the producer's messages, and so needs the settings of its relay.
 	Fills bool
+	// InboxSuffices is set if the consumer may have no other table than its inbox.
+	InboxSuffices bool
 
 	scope    Scope
 	from, to string
@@ -132,12 +134,14 @@ func (f *PairFlags) openConsumer(ctx context.Context, p *cli.Process) (s side, e
 	if err != nil {
 		return s, err
 	}
+	t.MayLackTables = f.InboxSuffices
 	return openAt(ctx, p, t, "--to", url.Values{}, "CONSUMER")
 }
 
 // openUsual opens the consumer as other commands open their outbox.
 func (f *PairFlags) openUsual(ctx context.Context, p *cli.Process) (s side, err error) {
 	usual := &Scope{Target: f.scope.Target, file: f.scope.file, Names: f.scope.Names, told: true}
+	usual.MayLackTables = f.InboxSuffices
 	switch {
 	case len(usual.Names) > 0:
 		usual.Config = f.scope.Config
@@ -174,6 +178,7 @@ func (f *PairFlags) openNamed(ctx context.Context, p *cli.Process, flagName, nam
 		}
 	}
 	named := &Scope{Config: s.config, file: f.scope.file, Names: []string{name}}
+	named.MayLackTables = f.InboxSuffices && flagName == "--to"
 	s.Opened, s.member, err = named.only(ctx, p)
 	if errors.Is(err, errSeveral) {
 		err = cli.Usagef("%s has several outboxes: give one as %s; %s lists them", cli.Shown(name), flagName, named.listCommand())
