@@ -127,17 +127,17 @@ func (c *comparison) learn(ctx context.Context) error {
 
 // unreadSince returns the time before which no message is on its way to the consumer, as far as its reports show.
 func (c *comparison) unreadSince() time.Time {
-	taken := make(map[string]time.Time) // by source
-	for i := range c.consumer.Reports {
-		if s := &c.consumer.Reports[i]; !s.CaughtUp.IsZero() {
-			taken[s.Source] = latest(taken[s.Source], withMargin(s.CaughtUp, s.JoinedAt))
-		} else if s.Waiting > 0 {
-			taken[s.Source] = latest(taken[s.Source], time.Unix(0, 0))
-		}
-	}
 	unread := c.result.Since
-	for _, t := range taken {
-		unread = earliest(unread, t)
+	for i := range c.consumer.Reports {
+		s := &c.consumer.Reports[i]
+		switch taken := caughtUpOf(c.consumer.Reports, s.Source); {
+		case taken.IsZero() && s.Waiting > 0:
+			return time.Unix(0, 0)
+		case s.ByKey && s.Waiting != 0: // a busy key may lag far behind the others
+			unread = earliest(unread, s.JoinedAt)
+		case !taken.IsZero():
+			unread = earliest(unread, withMargin(taken, s.JoinedAt))
+		}
 	}
 	return unread
 }

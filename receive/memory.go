@@ -42,6 +42,9 @@ type Past struct {
 	// Recent is a time since which every message is meant for this consumer, and stays in its inbox once it is stored.
 	// It is not before the consumer's first run with this source.
 	Recent time.Time
+	// Mends reports whether the consumer names its producers. Lost then fills in what they have published so far, and may leave
+	// no notice. So call it only once the broker keeps the consumer's messages again, or set Loss.MayLast.
+	Mends bool
 }
 
 // A Loss describes messages that the consumer will not get, or may not get.
@@ -53,12 +56,14 @@ type Loss struct {
 	// Messages is the number of messages, or 0 if the broker does not show it.
 	Messages int64
 	// Since is a time at or before which the broker has accepted the first of the messages. The receiver allows a minute for
-	// different clocks. Default: Past.CaughtUp, which is right only if the source has not counted past the loss.
+	// different clocks. Default: the earliest Past.CaughtUp of all instances, which is right only if the source has not counted past the loss.
 	Since time.Time
 	// OneTopic says that Topic is one topic of the producers. Otherwise it may have several, as a queue does.
 	OneTopic bool
 	// Lasting says that the cause goes on, or needs an operator anyway. The receiver then does not try to mend the loss.
 	Lasting bool
+	// MayLast says that the source cannot see whether the cause has ended. The receiver mends what it can, and records the loss too.
+	MayLast bool
 	// Reason says what has happened and how to prevent it, without secrets, keys or payloads. The notice adds how to recover.
 	Reason string
 

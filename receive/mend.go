@@ -85,6 +85,11 @@ func withMargin(since, joined time.Time) time.Time {
 func (r *Receiver) uncovered(loss Loss, certain bool) (doubts []string) {
 	if !certain {
 		doubts = append(doubts, "messages from before the consumer's first run may be lost too")
+	} else if loss.maybeEarlier {
+		doubts = append(doubts, "older messages may be lost too")
+	}
+	if loss.MayLast {
+		doubts = append(doubts, "newer messages may still get lost")
 	}
 	topic := r.State().Unnamed
 	if loss.OneTopic {
@@ -136,6 +141,9 @@ func (r *Receiver) mend(ctx context.Context, since time.Time) (filled int, doubt
 	}
 	defer h.Release(ctx)
 	deadline := time.Now().Add(mendPatience)
+	if last := r.gaveUp.Load(); last != nil && time.Since(*last) < skew { // the losses of many partitions share one wait
+		deadline = time.Now()
+	}
 	for i := range r.cfg.Producers {
 		from := &r.cfg.Producers[i]
 		for try := 1; ; try++ {
@@ -145,6 +153,9 @@ func (r *Receiver) mend(ctx context.Context, since time.Time) (filled int, doubt
 			if mayPass && time.Now().Before(deadline) && backoff.Sleep(ctx, backoff.Shared.Delay(try, time.Second, maxBackoff)) {
 				r.noteMending(ctx, try, err)
 				continue
+			}
+			if mayPass && ctx.Err() == nil {
+				r.gaveUp.Store(new(time.Now()))
 			}
 			doubts = append(doubts, mendDoubts(result, err)...)
 			break

@@ -1,6 +1,7 @@
 package receive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -80,14 +81,18 @@ func (r *Receiver) noteWaiting(s *outbox.ReceiverState) {
 	switch {
 	case s.Waiting == 0:
 		s.CaughtUp = now
-	case reached && last.at.After(s.CaughtUp):
+	case reached && !r.selfDated && last.at.After(s.CaughtUp):
 		s.CaughtUp = last.at
 	}
 }
 
-// noteCaughtUp advances CaughtUp for a source that cannot count.
+// noteByKey notes that the source's broker has a queue for each key.
+func (r *Receiver) noteByKey() { r.change(func(s *outbox.ReceiverState) { s.ByKey = true }) }
+
+// noteCaughtUp advances CaughtUp for a source that cannot count, or whose count does not show which messages are left.
 func (r *Receiver) noteCaughtUp(upTo time.Time) {
 	r.change(func(s *outbox.ReceiverState) {
+		r.selfDated = true
 		if upTo.After(s.CaughtUp) {
 			s.CaughtUp = upTo.UTC()
 		}
@@ -97,6 +102,7 @@ func (r *Receiver) noteCaughtUp(upTo time.Time) {
 func (s *session) Past() Past {
 	state := s.r.State()
 	past := Past{Identity: s.r.shortIdentity(), Joined: state.Joined, JoinedAt: state.JoinedAt, CaughtUp: state.CaughtUp, Recent: state.Since}
+	past.Mends = len(s.r.cfg.Producers) > 0
 	if past.CaughtUp.IsZero() {
 		return past
 	}
@@ -149,6 +155,34 @@ func (s *session) Lost(ctx context.Context, loss Loss) error {
 	if len(s.r.cfg.Producers) > 0 {
 		ctx = s.run //nolint:contextcheck // a source's own timeouts are too short for a mend
 	}
+	if own := s.r.State(); loss.Since.IsZero() && !own.CaughtUp.IsZero() {
+		reading, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		reports, err := s.r.outbox.Receivers(reading)
+		if err != nil {
+			return err
+		}
+		others := slices.DeleteFunc(reports, func(o outbox.ReceiverState) bool { return o.Owner == own.Owner })
+		loss.Since = caughtUpOf(append(others, own), own.Source)
+	}
 	_, err := s.r.lose(ctx, loss)
 	return err
+}
+
+// caughtUpOf returns the time up to which a consumer has taken a source's messages, or zero if it has never caught up.
+// The slowest running instance counts, because the others may not see the messages that it holds.
+func caughtUpOf(reports []outbox.ReceiverState, source string) time.Time {
+	var furthest, slowest time.Time
+	for i := range reports {
+		if s := &reports[i]; s.Source == source {
+			furthest = latest(furthest, s.CaughtUp)
+			if s.Running {
+				slowest = earliest(slowest, cmp.Or(s.CaughtUp, s.JoinedAt))
+			}
+		}
+	}
+	if furthest.IsZero() {
+		return furthest
+	}
+	return earliest(furthest, slowest)
 }

@@ -57,6 +57,7 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 	receiving := position.WithKeeper(ctx, keeper{r.positions, r})
 	receiving = r.withSinkCheck(receiving)
 	receiving = passthrough.OnCaughtUp(receiving, r.noteCaughtUp)
+	receiving = passthrough.OnByKey(receiving, r.noteByKey)
 	for failures := 1; ; failures++ {
 		s := &session{r: r, run: ctx, watch: passthrough.WatchOf(ctx)}
 		began := time.Now()

@@ -79,7 +79,7 @@ func TestLostDirectDeliveriesNameTheirCatchUp(t *testing.T) {
 		restore := f.backUp()
 		for n := range 2100 { // more than the receiver keeps apart
 			m := relay.Message{Message: outbox.Message{ID: uuid.New(), Topic: "t", Type: "t"}, CreatedAt: time.Now()}
-			if n == 2 {
+			if n == 2 { // a delayed message does not widen the span
 				m.CreatedAt = m.CreatedAt.Add(-time.Hour)
 			}
 			f.must(errors.Join(r.Publish(t.Context(), []relay.Message{m})...))
@@ -87,7 +87,7 @@ func TestLostDirectDeliveriesNameTheirCatchUp(t *testing.T) {
 		time.Sleep(time.Minute + time.Second)
 		restore()
 		time.Sleep(time.Minute)
-		f.wantLoss("outbox catch-up --from PRODUCER --topic TOPIC --since 1999-12-31T22:59:00Z", "no earlier commit")
+		f.wantLoss("outbox catch-up --from PRODUCER --topic TOPIC --since 1999-12-31T23:59:00Z", "no earlier commit")
 	})
 }
 
