@@ -92,7 +92,7 @@ func (pl *plan) create(ctx context.Context) error {
 	// The database may lack records from before the new position too.
 	err := pl.verify(ctx, suspect)
 	for p := range pl.unstored {
-		pl.lose(pl.m.restored(p, suspect[p]))
+		pl.lose(pl.m.restored(pl.survey, p, suspect[p]))
 	}
 	return err
 }
@@ -200,7 +200,7 @@ func (pl *plan) translate(ctx context.Context, p partitionOf) (point, error) {
 	if err != nil {
 		return point{}, err
 	}
-	pl.lose(pl.m.replaced(p, c.topic))
+	pl.lose(pl.m.replaced(pl.survey, p, c))
 	return c.movedTo(min(unread, c.offset)), nil
 }
 

@@ -101,7 +101,7 @@
 // record counts: the source cannot see what compaction removes. It reports a [receive.Loss] in these cases:
 //
 //   - Retention deletes unread records. The source goes on at the oldest record. Its count of missing
-//     offsets includes transaction markers.
+//     offsets includes transaction markers. While the backlog is full, it reports that without a count.
 //   - A partition loses its newest records. The source goes back to where the log differs from what it has read,
 //     or at least a day if the broker cannot show that place. It misses the loss if it had read none of those records.
 //   - The topic is deleted. If it is created anew while no instance runs, the source notices only if it has

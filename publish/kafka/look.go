@@ -60,12 +60,22 @@ func (m *member) report(ctx context.Context, s *survey) error {
 		}
 	}
 	m.connected = m.connected || anchored > 0
-	lag := m.lag(ctx, s)
-	if lag == 0 && anchored < len(s.commits) {
+	starts, ends, ok := m.extents(ctx, s)
+	if !ok {
+		m.waiting(ctx, -1, s.undecided())
+		return nil
+	}
+	lag, next := s.lag(starts, ends)
+	// Nor does it catch up past a gap, whose loss begins at CaughtUp.
+	isSure := anchored == len(s.commits) && len(next) == len(ends)
+	if lag == 0 && !isSure {
 		lag = -1
 	}
+	if isSure && m.absent == nil && s.undecided() == nil {
+		passthrough.ReportCaughtUp(ctx, m.source.progress.note(next, ends, s.began))
+	}
 	m.waiting(ctx, lag, s.undecided())
-	return nil
+	return m.lost(ctx, m.newOverruns(s, starts, ends))
 }
 
 // waiting passes the lag and all warnings to the sink. The look's own warning may be nil.
@@ -79,27 +89,40 @@ func (m *member) waiting(ctx context.Context, lag int64, warning error) {
 	}
 }
 
-// lag returns the number of offsets that the consumer has yet to read, or -1 if a partition has no leader or no position.
-// It includes those that an open transaction holds back.
-func (m *member) lag(ctx context.Context, s *survey) int64 {
+// extents returns where the partitions begin and end. The ends include what an open transaction holds back.
+// It reports false if a partition has no leader or no position.
+func (m *member) extents(ctx context.Context, s *survey) (starts, ends offsets, ok bool) {
 	starts, err := m.list(ctx, s.partitions, oldest, readUncommitted)
 	if err != nil || s.lacksPositions() {
-		return -1
+		return nil, nil, false
 	}
-	ends, err := m.list(ctx, s.partitions, newest, readUncommitted)
-	if err != nil {
-		return -1
+	ends, err = m.list(ctx, s.partitions, newest, readUncommitted)
+	return starts, ends, err == nil
+}
+
+// next returns the point at which the consumer goes on in a partition.
+func (s *survey) next(p partitionOf) point {
+	at := s.positions[p].point
+	if !s.followsGroup(p) {
+		return at
 	}
-	var lag int64
+	next := s.commits[p].point
+	next.peak = at.unread().offset
+	return next
+}
+
+// lag returns the number of offsets that the consumer has yet to read, and the next one in each partition that has no gap there.
+func (s *survey) lag(starts, ends offsets) (lag int64, next offsets) {
+	next = make(offsets)
 	for p, end := range ends {
-		next := s.positions[p].offset
-		if s.followsGroup(p) {
-			next = s.commits[p].offset
+		at := s.next(p)
+		offset := max(at.offset, starts[p])
+		if at.offset > end {
+			offset = starts[p]
+		} else if at.unread().offset >= starts[p] {
+			next[p] = offset
 		}
-		if next < starts[p] || next > end {
-			next = starts[p]
-		}
-		lag += max(0, end-next)
+		lag += max(0, end-offset)
 	}
-	return lag
+	return lag, next
 }

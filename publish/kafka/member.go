@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -50,8 +51,10 @@ type member struct {
 
 	// These belong to the goroutine that looks.
 	lookouts  map[partitionOf]*lookout
-	connected bool // the sink gets the lag
+	connected bool               // the sink gets the lag
+	overruns  map[string]overrun // by topic
 
+	storing    atomic.Pointer[storing] // nil unless the sink has a batch
 	news       news
 	commitDone chan struct{}
 }

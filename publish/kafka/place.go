@@ -126,7 +126,7 @@ func (pl *plan) choose(ctx context.Context, p partitionOf) (point, error) {
 	case pl.unstored[p] && at.newest > pl.past.Recent.UnixMilli(): // the inbox remembers all that follows the position
 		return at.point, nil
 	case pl.unstored[p]:
-		pl.lose(pl.m.restored(p, group.offset))
+		pl.lose(pl.m.restored(pl.survey, p, group.offset))
 		return group.point, nil
 	case pl.followsGroup(p) && group.offset > at.offset:
 		return group.point, nil
@@ -165,7 +165,7 @@ func (pl *plan) rewind(ctx context.Context, p partitionOf) (point, error) {
 	}
 	isCut := min(end, intact) < at.offset
 	if isCut && !at.Skip {
-		pl.lose(pl.m.cutBack(p, at.offset))
+		pl.lose(pl.m.cutBack(pl.survey, p, at.point))
 	}
 	goal := group.point
 	if group.offset < start {
@@ -189,7 +189,7 @@ func (pl *plan) fit(ctx context.Context, p partitionOf, goal point) (point, erro
 		return point{}, err
 	}
 	if intact < goal.offset {
-		pl.lose(pl.m.cutBack(p, goal.offset))
+		pl.lose(pl.m.cutBack(pl.survey, p, goal))
 		return goal.movedTo(intact), nil
 	}
 	if c.state != outside || c.offset != goal.offset {
@@ -200,15 +200,14 @@ func (pl *plan) fit(ctx context.Context, p partitionOf, goal point) (point, erro
 		return point{}, err
 	}
 	if goal.offset < start {
-		unread := max(goal.offset, goal.peak)
-		if unread < start {
-			pl.lose(pl.m.trimmed(p, unread, start))
+		if unread := goal.unread(); unread.offset < start {
+			pl.trims = append(pl.trims, pl.m.trimmed(pl.survey, p, unread, start))
 		}
 		goal.offset, goal.epoch = start, noEpoch
 		return goal, nil
 	}
 	// The leader cannot say where its log differs, so read all that the inbox remembers.
 	again, err := pl.since(ctx, p, pl.resumeTime())
-	pl.lose(pl.m.cutBack(p, goal.offset))
+	pl.lose(pl.m.cutBack(pl.survey, p, goal))
 	return goal.movedTo(min(goal.offset, again)), err
 }

@@ -12,6 +12,7 @@ type plan struct {
 	*survey
 	m      *member
 	losses []receive.Loss
+	trims  []receive.Loss // further losses, which often come in many partitions at once
 	moves  []position.Move
 	// inherited holds the offsets that a new consumer takes from its group.
 	inherited offsets
@@ -28,6 +29,10 @@ func (pl *plan) lose(l receive.Loss) { pl.losses = append(pl.losses, l) }
 
 // apply reports the losses, and then moves the positions.
 func (pl *plan) apply(ctx context.Context) error {
+	if pl.past.Mends {
+		pl.trims = joinByTopic(pl.trims)
+	}
+	pl.losses = append(pl.losses, pl.trims...)
 	if len(pl.losses)+len(pl.moves) == 0 {
 		return nil
 	}

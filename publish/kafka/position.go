@@ -28,6 +28,9 @@ func (at point) movedTo(offset int64) point {
 	return point{offset: offset, epoch: noEpoch, newest: at.newest}
 }
 
+// unread returns the point from which records must not expire.
+func (at point) unread() point { return at.movedTo(max(at.offset, at.peak)) }
+
 // An origin says how the consumer began to read a partition. Both the position and
 // the group's offset carry it, so that either can restore the other.
 type origin struct {

@@ -36,11 +36,12 @@ type SourceConfig struct {
 // from an outbox keeps the key that it was enqueued with.
 type Source struct {
 	appliesSettings
-	cfg     SourceConfig
-	brokers string
-	options []kgo.Opt
-	start   int64 // where a new consumer begins, in Unix milliseconds
-	commits *commitHealth
+	cfg      SourceConfig
+	brokers  string
+	options  []kgo.Opt
+	start    int64 // where a new consumer begins, in Unix milliseconds
+	commits  *commitHealth
+	progress *progress
 }
 
 // appliesSettings keeps the embedded field private.
@@ -73,7 +74,7 @@ func NewSource(brokers string, cfg SourceConfig, options ...kgo.Opt) (*Source, e
 			return nil, fmt.Errorf("kafka source: SourceConfig.Base64Keys has %q, which the source does not read: name some of its topics, or * for all", topic)
 		}
 	}
-	s := &Source{cfg: cfg, brokers: brokers, commits: new(commitHealth), options: slices.Concat([]kgo.Opt{
+	s := &Source{cfg: cfg, brokers: brokers, commits: new(commitHealth), progress: new(progress), options: slices.Concat([]kgo.Opt{
 		kgo.ClientID("outbox-receiver"),
 		kgo.SessionTimeout(6 * time.Second), // the least that brokers allow by default
 		kgo.HeartbeatInterval(time.Second),
@@ -108,7 +109,7 @@ func (s *Source) String() string {
 // StartingAt implements [receive.Starter]. It compares t with each record's timestamp.
 func (s *Source) StartingAt(t time.Time) receive.Source {
 	later := s.with(passthrough.Settings{Start: t})
-	later.commits = new(commitHealth)
+	later.commits, later.progress = new(commitHealth), new(progress)
 	return later
 }
 
@@ -127,11 +128,13 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	s = s.with(passthrough.SettingsOf(ctx))
 	group := cmp.Or(s.cfg.Group, sink.Consumer())
 	tracker := track.New(ctx, sink)
+	passthrough.ReportCaughtUp(ctx, time.Time{}) // see [progress]
 	var topics map[string]topicID
 	for {
 		m := &member{
 			source: s, group: group, sink: sink, memory: receive.MemoryOf(sink), tracker: tracker, topics: topics,
-			cursors: make(map[partitionOf]*cursor), lookouts: make(map[partitionOf]*lookout), commitDone: make(chan struct{}, 1),
+			cursors: make(map[partitionOf]*cursor), lookouts: make(map[partitionOf]*lookout), overruns: make(map[string]overrun),
+			commitDone: make(chan struct{}, 1),
 		}
 		err := m.run(ctx)
 		switch {

@@ -55,7 +55,9 @@ func (m *member) advance(ctx context.Context, deliveries []receive.Delivery, end
 		next[p] = placedAt(end, c.origin, c.trusted)
 		moves = append(moves, m.move(p, c.offset, next[p]))
 	}
+	m.storing.Store(&storing{time.Now(), ends})
 	err := m.tracker.Store(ctx, deliveries, moves...)
+	m.storing.Store(nil)
 	if errors.Is(err, position.ErrElsewhere) {
 		for _, c := range m.cursors { // a database that has gone back affects the idle ones too
 			c.leave(adrift)

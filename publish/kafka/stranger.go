@@ -33,7 +33,7 @@ func (m *member) strangers(s *survey) []receive.Loss {
 		}
 		hasStranger := m.lookouts[p].observe(s, p)
 		if hasStranger {
-			losses = append(losses, m.shared(p))
+			losses = append(losses, m.shared(s, p))
 		}
 	}
 	return losses
@@ -83,7 +83,7 @@ func (m *member) otherOutboxes(s *survey) (losses []receive.Loss) {
 		at, ok := s.positions[p]
 		isSkipped := !ok || at.Stale && c.offset > at.offset
 		if isSkipped && s.isOtherOutbox(p) && c.newest > s.past.Recent.UnixMilli() {
-			losses = append(losses, m.shared(p))
+			losses = append(losses, m.shared(s, p))
 		}
 	}
 	return losses

@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -52,6 +53,7 @@ func testPositions(t *testing.T, r reader) {
 		"LateCommitSkipsNone":      lateCommitSkipsNone,
 		"BareMarks":                bareMarks,
 		"TrimWhileRunning":         trimWhileRunning,
+		"TrimHasItsBeginning":      trimHasItsBeginning,
 		"LossComesBeforeCommit":    lossComesBeforeCommit,
 		"PastTheEndAtResume":       pastTheEndAtResume,
 		"DeletedWhileRunning":      deletedWhileRunning,
@@ -281,6 +283,23 @@ func trimWhileRunning(t *trial) {
 	t.finish(in, sent)
 	if stored, lost := len(t.sink.Stored()), t.lost("retention.ms")[0].Messages; stored+int(lost) != sent {
 		t.Errorf("of %d records, %d are stored and %d lost", sent, stored, lost)
+	}
+}
+
+// A loss begins when the consumer last caught up. If it never has, the last record that it has read gives a time.
+func trimHasItsBeginning(t *trial) {
+	t.send(0, 2)
+	t.readTo(2)
+	for i, caughtUp := range []time.Time{{}, stamp(100)} {
+		t.past.CaughtUp, t.losses = caughtUp, nil
+		end := 5 + 3*i
+		t.send(end-3, end)
+		must(t, kafkatest.Empty(t.Context(), t.k, t.topic))
+		t.readTo(int64(end))
+		want := cmp.Or(caughtUp, stamp(1))
+		if got := t.lost("retention.ms")[0]; got.Since.UnixMilli() != want.UnixMilli() || !got.OneTopic || got.Lasting {
+			t.Errorf("got %+v, want a loss of one topic since %v", got, want)
+		}
 	}
 }
 

@@ -138,6 +138,7 @@ func runSources(t *testing.T, address string, b process) {
 		}
 		jobtest.RunLong(t, target)
 	})
+	t.Run("recovery", func(t *testing.T) { runRecoveries(t, r) })
 	t.Run("positions", func(t *testing.T) {
 		level.Long(t, "runs many sources")
 		testPositions(t, r)

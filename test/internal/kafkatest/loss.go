@@ -13,14 +13,19 @@ import (
 )
 
 // Trim deletes all but the newest record of each partition, as retention would.
-func Trim(ctx context.Context, k *kgo.Client, topic string) error {
+func Trim(ctx context.Context, k *kgo.Client, topic string) error { return trim(ctx, k, topic, 1) }
+
+// Empty deletes all records of a topic.
+func Empty(ctx context.Context, k *kgo.Client, topic string) error { return trim(ctx, k, topic, 0) }
+
+func trim(ctx context.Context, k *kgo.Client, topic string, keep int64) error {
 	ends, err := Ends(ctx, k, topic)
 	if err != nil {
 		return err
 	}
 	var starts kadm.Offsets
 	for partition, end := range ends {
-		starts.AddOffset(topic, partition, max(0, end-1), -1)
+		starts.AddOffset(topic, partition, max(0, end-keep), -1)
 	}
 	deleted, err := kadm.NewClient(k).DeleteRecords(ctx, starts)
 	return errors.Join(err, deleted.Error())
