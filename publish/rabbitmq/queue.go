@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
-	"github.com/outbox-suite/outbox/publish/internal/loss"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -33,7 +31,7 @@ func (r *reader) prepare(ctx context.Context) (settings, error) {
 	_, err := r.conn.inspect(r.Queue)
 	missing := isMissing(err)
 	if missing {
-		err = r.reportVanished(ctx, past)
+		err = r.noteVanished(ctx, past)
 	}
 	if err != nil {
 		return settings{}, err
@@ -59,7 +57,7 @@ func (r *reader) prepare(ctx context.Context) (settings, error) {
 			return queue, err
 		}
 	}
-	return queue, nil
+	return queue, r.reportFlagged(ctx, past)
 }
 
 // inspect counts a queue's consumers and ready messages.
@@ -75,23 +73,6 @@ func (c *connection) inspect(queue string) (q amqp.Queue, err error) {
 func isMissing(err error) bool {
 	refusal, ok := errors.AsType[*amqp.Error](err)
 	return ok && strings.HasPrefix(refusal.Reason, "NOT_FOUND - no queue ")
-}
-
-// reportVanished reports the loss of a queue that is missing, if the consumer has read it before.
-func (r *reader) reportVanished(ctx context.Context, past receive.Past) error {
-	memory, caughtUp := receive.MemoryOf(r.sink), past.CaughtUp
-	switch {
-	case caughtUp.IsZero() && past.Joined:
-		return memory.Lost(ctx, loss.VanishedEarly(r.Queue, fmt.Sprintf("queue %q", r.Queue)))
-	case caughtUp.IsZero():
-		return nil
-	}
-	return memory.Lost(ctx, receive.Loss{
-		ID: fmt.Sprintf("vanished queue %q %d", r.Queue, caughtUp.UnixNano()), Topic: r.Queue,
-		Reason: fmt.Sprintf("the queue %q has vanished with its messages and bindings, and the receiver declares it again. "+
-			"Messages that were sent since %s may be lost: send them again, and check that no policy lets the queue expire",
-			r.Queue, caughtUp.UTC().Format(time.RFC3339)),
-	})
 }
 
 // declare declares the queue and returns its settings. AMQP cannot list them. But the server names one

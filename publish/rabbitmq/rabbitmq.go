@@ -97,6 +97,9 @@
 // readers on standby, so each instance also consumes an empty auto-delete queue, whose name is the queue's with the suffix
 // ".outbox-readers". Without the permissions configure and read on that queue, the source logs a warning.
 //
+// A consumer that names its producers mends a missing queue's loss once it has bound the new queue. Until then, an empty queue
+// with the suffix ".outbox-lost" reminds all instances of that. Without the permission configure on it, the loss is also recorded.
+//
 // The source misses a deleted queue if something else declares it again first, such as a publisher with Config.CreateQueues.
 // On a quorum queue with a single active consumer, it misses a reader that is not an outbox's consumer.
 //

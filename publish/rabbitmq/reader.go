@@ -32,9 +32,10 @@ type reader struct {
 	valve *valve
 	held  atomic.Int64 // counts the messages that have arrived and are not stored
 
-	connect  func(context.Context, *valve) (*connection, error)
-	warned   *sync.Map   // the source's warnings so far
-	standsBy atomic.Bool // is set while the reader waits to become a consumer
+	connect    func(context.Context, *valve) (*connection, error)
+	warned     *sync.Map     // the source's warnings so far
+	flagsTaken *atomic.Int64 // the source's
+	standsBy   atomic.Bool   // is set while the reader waits to become a consumer
 }
 
 // run stores messages until ctx ends or anything fails, and closes the connection.

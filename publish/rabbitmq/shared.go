@@ -1,6 +1,7 @@
 package rabbitmq
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -25,15 +26,20 @@ func (r *reader) watchReaders(ctx context.Context) error {
 	// The server drops a silent connection within three heartbeats.
 	enough := int(max(3*r.conn.amqp.Config.Heartbeat, nodeTimeout)/lookEvery) + 3
 	memory, list := receive.MemoryOf(r.sink), &roll{conn: r.conn, name: r.Queue + rollSuffix}
+	// A stranger empties the queue too, so CaughtUp counts only from before it came.
+	alone := memory.Past().CaughtUp
 	for looks := 0; ; {
 		looks++
+		caughtUp := memory.Past().CaughtUp
 		readers := r.countReaders(ctx, list)
 		if !outnumber(ctx, readers, memory) {
-			looks = 0
+			looks, alone = 0, caughtUp
 		}
 		if looks == enough {
 			looks = 0
-			if err := memory.Lost(ctx, loss.Shared(r.Queue, fmt.Sprintf("queue %q", r.Queue))); err != nil {
+			shared := loss.Shared(r.Queue, fmt.Sprintf("queue %q", r.Queue))
+			shared.Since = cmp.Or(alone, memory.Past().JoinedAt)
+			if err := memory.Lost(ctx, shared); err != nil {
 				return err
 			}
 		}

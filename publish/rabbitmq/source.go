@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -40,6 +41,8 @@ type Source struct {
 	servers *serverList
 	options amqp.Config
 	warned  sync.Map
+	// flagsTaken counts the losses that the source has reported for a flag.
+	flagsTaken atomic.Int64
 }
 
 // NewSource returns a source. It takes servers and options as [Connect] does, and does no I/O.
@@ -78,7 +81,7 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	passthrough.CheckSink(ctx, sink)
 	cfg := s.cfg
 	cfg.Queue, cfg.Logger = cmp.Or(cfg.Queue, sink.Consumer()), cmp.Or(cfg.Logger, slog.Default())
-	r := &reader{SourceConfig: cfg, sink: sink, valve: newValve(), connect: s.connect, warned: &s.warned}
+	r := &reader{SourceConfig: cfg, sink: sink, valve: newValve(), connect: s.connect, warned: &s.warned, flagsTaken: &s.flagsTaken}
 	var err error
 	r.conn, err = s.connect(ctx, r.valve)
 	if err == nil {

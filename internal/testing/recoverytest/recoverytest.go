@@ -69,6 +69,7 @@ func catchUp(t *testing.T, b Broker) {
 	mailer := s.suffer(billing)
 	billing.start()
 	notice := billing.awaitNotice()
+	await.True(t, "the source to go on", func() bool { return billing.state().Waiting >= 0 }) // it may have to declare a queue
 	s.ship(busy...)
 	await.True(t, "the busy keys to go on", func() bool { return billing.hasNewest(busy...) })
 

@@ -103,6 +103,7 @@ func TestSource(t *testing.T) {
 		level.Long(t, "goes beyond the main promises")
 		testBeyondSuite(t, b)
 	})
+	t.Run("Recovery", func(t *testing.T) { testRecovery(t, b) })
 	t.Run("Suite", func(t *testing.T) { testSuite(t, b) })
 }
 
@@ -120,6 +121,7 @@ func testBeyondSuite(t *testing.T, b *broker) {
 		"ConsumerTimeout": testConsumerTimeout,
 		"Bindings":        testBindings,
 		"QueueGoes":       testQueueGoes,
+		"Flag":            testFlag,
 		"Overtaken":       testOvertaken,
 		"ForeignHeaders":  testForeignHeaders,
 		"HardHeaders":     testHardHeaders,
