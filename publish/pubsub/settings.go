@@ -70,7 +70,7 @@ func (q *subscription) Check(ctx context.Context) (int64, error) {
 	case status(err) == notFound:
 		return -1, q.gone(ctx, q.past.Joined || !first)
 	case s.Detached:
-		return -1, q.lost(ctx, "detached", errors.New("it was detached from its topic, which has dropped its messages: create it anew, and send them again"))
+		return -1, q.lost(ctx, "detached", q.past.CaughtUp, errors.New("it was detached from its topic, which has dropped its messages: create it anew"))
 	case q.reorders.Load() && !q.unordered:
 		return -1, errors.New("it does not keep order: create it anew with --enable-message-ordering, or give the consumer revisions. " +
 			"If order does not matter, add unordered=true to the URL, or call AllowUnordered")
@@ -85,15 +85,19 @@ func (q *subscription) Check(ctx context.Context) (int64, error) {
 			return -1, err
 		}
 	}
+	isOrphan := s.Topic == "_deleted-topic_"
+	if isOrphan && q.fedUntil.IsZero() { // empty pulls have advanced CaughtUp since
+		q.fedUntil = q.past.CaughtUp
+	}
 	q.past = memory.Past()
 	q.extension.Store(max(s.AckDeadlineSeconds, int64(shortestDeadline/time.Second)))
 	for _, risk := range s.risks() {
 		q.warn(ctx, risk)
 	}
 	var orphaned error
-	if s.Topic == "_deleted-topic_" { // go on, since it still has its older messages
-		orphaned = q.lost(ctx, "orphaned", fmt.Errorf("the topic of the subscription %q was deleted, so it gets no new messages, "+
-			"even from a new topic of that name: create the subscription anew once it is empty, and send those messages again", q.name))
+	if isOrphan { // go on, since it still has its older messages
+		orphaned = q.lost(ctx, "orphaned", q.fedUntil, fmt.Errorf("the topic of the subscription %q was deleted, so it gets no new messages, "+
+			"even from a new topic of that name: create the subscription anew once it is empty", q.name))
 	}
 	q.sink.Warn(orphaned)
 	return -1, nil
@@ -119,12 +123,12 @@ func (q *subscription) gone(ctx context.Context, existed bool) error {
 	if !existed {
 		return fmt.Errorf("project %s does not have it: %s", q.api.project, remedy)
 	}
-	return q.lost(ctx, "vanished", errors.New("the subscription has vanished with its messages: "+remedy+", and send them again"))
+	return q.lost(ctx, "vanished", time.Time{}, errors.New("the subscription has vanished with its messages: "+remedy))
 }
 
-// lost reports a loss, and returns its reason. While the cause lasts, it is a new loss each day.
-func (q *subscription) lost(ctx context.Context, kind string, reason error) error {
-	lost := receive.Loss{ID: kind + " " + time.Now().UTC().Format(time.DateOnly), Topic: q.name, Reason: reason.Error()}
+// lost reports a loss, and returns its reason. While the cause lasts, it is a new loss each day. The time may be zero.
+func (q *subscription) lost(ctx context.Context, kind string, since time.Time, reason error) error {
+	lost := receive.Loss{ID: kind + " " + time.Now().UTC().Format(time.DateOnly), Topic: q.name, Since: since, Lasting: true, Reason: reason.Error()}
 	return errors.Join(reason, receive.MemoryOf(q.sink).Lost(ctx, lost))
 }
 

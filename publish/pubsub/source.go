@@ -120,6 +120,7 @@ type subscription struct {
 	name string
 
 	past      receive.Past // at the start, or when Check last read the settings; the pulls may have caught up since
+	fedUntil  time.Time    // past.CaughtUp from before the topic was deleted
 	checked   time.Time    // when Check last asked for the settings, once it has had an answer
 	silent    atomic.Bool  // its last request has timed out
 	extension atomic.Int64 // in seconds

@@ -75,10 +75,16 @@ func (q *queue) Check(ctx context.Context) (int64, error) {
 		}
 	}
 	if lost := q.loss(s, cmp.Or(past.CaughtUp, past.JoinedAt)); lost.ID != "" && lost.ID != q.reported {
+		if past.CaughtUp.IsZero() {
+			lost.Since = time.Time{} // the queue may have had messages before the consumer joined
+		}
 		if err := q.memory.Lost(ctx, lost); err != nil {
 			return 0, err
 		}
 		q.reported = lost.ID
+		if past.Mends {
+			s.waiting = -1 // the count may be minutes old
+		}
 	}
 	q.created = s.created
 	return s.waiting, nil
@@ -94,8 +100,8 @@ func (q *queue) loss(s state, since time.Time) receive.Loss {
 		return loss.Expired(q.Queue, since, s.retention, "MessageRetentionPeriod")
 	}
 	return receive.Loss{
-		ID: fmt.Sprint("created ", s.created.Unix()), Topic: q.Queue,
-		Reason: "the queue was deleted and created anew at " + s.created.UTC().Format(time.RFC3339) + ". Send the messages again that the old one still had",
+		ID: fmt.Sprint("created ", s.created.Unix()), Topic: q.Queue, Since: since, MayLast: true,
+		Reason: "the queue was deleted with its messages, and created anew at " + s.created.UTC().Format(time.RFC3339) + ": check that its subscriptions and its access policy are back",
 	}
 }
 

@@ -48,7 +48,7 @@ func Expired(queue string, caughtUp time.Time, retention time.Duration, setting 
 		return receive.Loss{}
 	}
 	return receive.Loss{
-		ID: fmt.Sprint("expired ", caughtUp.Truncate(time.Hour).Unix()), Topic: queue,
+		ID: fmt.Sprint("expired ", caughtUp.Truncate(time.Hour).Unix()), Topic: queue, Since: caughtUp, MayLast: true,
 		Reason: fmt.Sprintf("the consumer has not caught up since %s, and the broker drops messages after %v. Some since then may be gone: raise %s",
 			caughtUp.UTC().Format(time.RFC3339), retention, setting),
 	}

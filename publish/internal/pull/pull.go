@@ -48,13 +48,14 @@ const lastAck = 2 * time.Second
 func Run(ctx context.Context, sink receive.Sink, q Queue, readers int, deadline time.Duration, log *slog.Logger) error {
 	taking, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	l := &loop{queue: q, sink: sink, deadline: deadline, log: log, stop: stop, began: time.Now()}
+	l := &loop{queue: q, sink: sink, deadline: deadline, log: log, stop: stop, began: time.Now(), storing: make([]time.Time, readers)}
+	passthrough.ReportByKey(ctx)
 	if err := l.firstCheck(ctx); err != nil {
 		return err
 	}
 	var all sync.WaitGroup
-	for range readers {
-		all.Go(func() { stop(l.read(ctx, taking)) })
+	for reader := range readers {
+		all.Go(func() { stop(l.read(ctx, taking, reader)) })
 	}
 	every(taking, checkEvery, func() {
 		if err := l.check(taking); err != nil {
@@ -74,10 +75,13 @@ type loop struct {
 	stop     func(error) // ends the taking of messages
 	answered atomic.Bool // a check or a pull has succeeded
 	warned   time.Time   // when a failed check was last logged
+
+	mu      sync.Mutex
+	storing []time.Time // when the oldest message in each reader's hands was sent, or zero
 }
 
 // read takes, stores and acknowledges one batch after another, until taking ends or something fails.
-func (l *loop) read(ctx, taking context.Context) error {
+func (l *loop) read(ctx, taking context.Context, reader int) error {
 	for taking.Err() == nil {
 		deliveries, handles, err := l.pull(taking)
 		if err != nil {
@@ -85,6 +89,7 @@ func (l *loop) read(ctx, taking context.Context) error {
 		}
 		oldest, uncounted := l.oldest(deliveries)
 		if len(deliveries) > 0 {
+			l.noteStoring(reader, oldest)
 			if err := l.store(ctx, deliveries, handles); err != nil {
 				return err
 			}
@@ -92,11 +97,27 @@ func (l *loop) read(ctx, taking context.Context) error {
 				return err
 			}
 		}
+		if held := l.noteStoring(reader, time.Time{}); !held.IsZero() && held.Before(oldest) {
+			oldest = held // an idle reader must not hide that another waits for room
+		}
 		if uncounted && taking.Err() == nil { // a pull that was cut short shows nothing
 			passthrough.ReportCaughtUp(ctx, oldest)
 		}
 	}
 	return nil
+}
+
+// noteStoring notes when a reader's oldest message was sent. It returns the earliest such time of all readers, or zero.
+func (l *loop) noteStoring(reader int, sent time.Time) (earliest time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.storing[reader] = sent
+	for _, t := range l.storing {
+		if earliest.IsZero() || !t.IsZero() && t.Before(earliest) {
+			earliest = t
+		}
+	}
+	return earliest
 }
 
 func (l *loop) pull(ctx context.Context) (deliveries []receive.Delivery, handles []string, err error) {

@@ -178,3 +178,25 @@ func TestUnknownCountFailsUnlessQueueIsUncounted(t *testing.T) {
 		})
 	}
 }
+
+// An aged queue cannot count. Its message was sent at the start.
+type aged struct {
+	queue
+	sent time.Time
+}
+
+func (q *aged) SentAt(receive.Delivery) time.Time { return q.sent }
+
+func TestIdleReadersDoNotCatchUpPastAWaitingOne(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		q := &aged{sent: time.Now()}
+		var caughtUp time.Time
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		ctx = passthrough.OnCaughtUp(ctx, func(upTo time.Time) { q.with(func() { caughtUp = upTo }) })
+		_ = pull.Run(ctx, sink(slow), q, 2, deadline, slog.New(slog.DiscardHandler))
+		if !caughtUp.Equal(q.sent) {
+			t.Errorf("caught up to %v, while a message from %v waits", caughtUp, q.sent)
+		}
+	})
+}
