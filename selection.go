@@ -6,12 +6,13 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // A Selection holds the messages that a requeue, edit, discard, undo or replay will change. Show it to a person, and then
-// pass it to [Operator.Apply]. Messages that come to match in the meantime stay as they are.
+// pass it to [Operator.Apply]. Messages that come to match in the meantime stay as they are, except as [ReplayOptions.NewIDs] says.
 //
 // A selection locks nothing, and is not a snapshot. A message that changes its state while it is read may count under
 // either state, and one that just comes due may be left out.
@@ -30,7 +31,8 @@ type Selection struct {
 	apply  applyFunc      // nil once applied or closed
 	close  func() error
 
-	changed *atomic.Int64
+	changed   *atomic.Int64
+	keptSince time.Time
 }
 
 // An applyFunc changes the selected messages, and returns their number.
@@ -66,14 +68,17 @@ func (s *Selection) Filter() (f Filter, exact bool) { return s.filter, s.exact }
 // EditedBefore returns how many messages of an edit have the header [HeaderEdited] already. It is 0 for other actions.
 func (s *Selection) EditedBefore() int { return s.edited }
 
+// KeptSince returns zero, unless a purge may have taken messages of a replay's time span. It then returns the time since
+// which the outbox has every done message. [Selection.Notes] says the same in words.
+func (s *Selection) KeptSince() time.Time { return s.keptSince }
+
 // Notes returns what a person should know before the action. [Operator.Apply] may append to them.
 func (s *Selection) Notes() []string { return slices.Clone(s.notes) }
 
 // Order says what a discard, an undo or a replay does to the order of keys. [Selection.Notes] says the same in words.
 //
 // An undo or a replay looks for newer published messages of each key, in any topic, and a replayed one counts as newer.
-// It misses those that are not on record: they were purged, could not be stored, were sent just before a relay was
-// killed, or were sent without retention before a move.
+// It misses those that are not on record: they were purged, or were sent just before a relay was killed.
 type Order struct {
 	// Released counts the newer messages of the same keys that a discard lets go on. It may be too high for
 	// a key in which another failed or paused message stays.

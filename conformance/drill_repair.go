@@ -110,13 +110,13 @@ func byDelay(a, b *item) int { return cmp.Compare(a.Delay, b.Delay) }
 func (d *drill) replayOf(f outbox.Filter, limit int, newIDs bool) repair {
 	run := func(dry bool) func(context.Context, outbox.Filter, int) (int, error) {
 		return func(ctx context.Context, f outbox.Filter, limit int) (int, error) {
-			return d.operator.ReplayWith(ctx, f, outbox.ReplayOptions{Limit: limit, NewIDs: newIDs, DryRun: dry})
+			return d.operator.ReplayWith(ctx, f, outbox.ReplayOptions{Limit: limit, NewIDs: newIDs, Reorder: newIDs, DryRun: dry})
 		}
 	}
 	r := repair{
 		name: "replay", filter: f, dryRun: run(true), act: run(false), still: unchanged, change: d.model.replay,
 		choose: func(ctx context.Context, f outbox.Filter, limit int) (*outbox.Selection, error) {
-			return d.operator.SelectReplay(ctx, f, outbox.ReplayOptions{Limit: limit, NewIDs: newIDs})
+			return d.operator.SelectReplay(ctx, f, outbox.ReplayOptions{Limit: limit, NewIDs: newIDs, Reorder: newIDs})
 		},
 	}
 	state := f.States[0]

@@ -17,8 +17,8 @@
 //  4. Compare. Both sides are read again, and their counts and checksums must agree.
 //  5. Decide. One write on the source records that the outbox has left. [Cancel] makes the
 //     opposite write, so only one of the two sides can ever open again.
-//  6. Open. The target gets the source's pauses, paces and longest ages, and a consumer's
-//     positions. Its fence is removed after the last lease on the source has run out.
+//  6. Open. The target gets the source's pauses, paces and longest ages, a consumer's
+//     positions, and the time since which the done table is whole. Its fence is removed after the last lease on the source has run out.
 //  7. Forward, if wished. See [Config.Forward].
 //
 // Each side records the other's identity, so that a copy of one cannot take its place.
@@ -38,6 +38,7 @@ package move
 //	fence.go                stopping relays and writers
 //	copy.go, compare.go     the copy, and the checksums of both sides
 //	rules.go, positions.go  the control entries that a move carries
+//	horizon.go              what the target's done table lacks
 //	receivers.go            the reports that tell the target of its consumer
 //	forward.go              messages that producers write during the move
 //	cancel.go               Cancel and Abandon

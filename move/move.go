@@ -149,7 +149,7 @@ func (m *mover) run(ctx context.Context) error {
 		case !to.Ruled:
 			err = m.steps(ctx, Opening, m.reportControls, m.copyPositions, m.copyReceivers, m.copyRules)
 		case to.Phase == filling:
-			err = m.steps(ctx, Opening, m.awaitLeases, m.awaitRelays, m.catchUp, m.each(to, to.db.Unfence), m.openLanes, to.enter(open))
+			err = m.steps(ctx, Opening, m.copyHorizon, m.awaitLeases, m.awaitRelays, m.catchUp, m.each(to, to.db.Unfence), m.openLanes, to.enter(open))
 		default:
 			err = m.forward(ctx)
 			if err == nil {

@@ -77,11 +77,16 @@ func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err er
 		if err != nil {
 			return false, err
 		}
+		first, err := firstPos(ctx, tx, done)
+		if err != nil {
+			return false, err
+		}
 		for _, text := range []string{
 			"DROP TABLE IF EXISTS " + fresh, // unused until the rename
 			"CREATE TABLE " + fresh + " LIKE " + done,
 			strings.Replace(s.PartitionSQL(), "ALTER TABLE "+done, "ALTER TABLE "+fresh, 1),
 			"ALTER TABLE " + fresh + " REORGANIZE PARTITION p_rest INTO (" + days + ", PARTITION p_rest VALUES LESS THAN (MAXVALUE))",
+			fmt.Sprintf("ALTER TABLE %s AUTO_INCREMENT = %d", fresh, first),
 			"RENAME TABLE " + done + " TO " + before + ", " + fresh + " TO " + done,
 		} {
 			if err := sqlstore.Exec(ctx, tx, text); err != nil {
@@ -109,6 +114,35 @@ func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err er
 			return false, err
 		}
 	}
+}
+
+// sparePos is more numbers than settles can take while the tables are swapped.
+const sparePos = 1_000_000_000
+
+// firstPos returns the pos at which the partitioned table goes on, since readers of done take pos for the order of
+// arrival. An unused table still begins at 1, which shows them that nothing was purged.
+func firstPos(ctx context.Context, tx *sql.Tx, done string) (int64, error) {
+	var create string
+	_, err := sqlstore.QueryRow(ctx, tx, []any{new(string), &create}, "SHOW CREATE TABLE "+done)
+	if next := nextSeq(create); next > 1 {
+		return next + sparePos, err
+	}
+	return 1, err
+}
+
+// checkLog refuses a done table whose rows are still being moved into its partitions.
+func (s *store) checkLog(ctx context.Context, db dialect.DB) error {
+	before, bare := s.doneSibling("before")
+	return read(ctx, db, func(tx *sql.Tx) error {
+		var left bool
+		if _, err := sqlstore.QueryRow(ctx, tx, []any{&left}, tableExistsSQL, s.schema(), bare); err != nil || !left {
+			return err
+		}
+		if parts, err := s.partitions(ctx, tx, 0); err != nil || len(parts) == 0 {
+			return err
+		}
+		return fmt.Errorf("%w: some done messages are still in %s: wait for `outbox migrate --partition-done day`, or run it again", errors.ErrUnsupported, before)
+	})
 }
 
 // moveDone moves the oldest n rows in a transaction of their own, since DDL has ended tx. Nobody else changes the

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
@@ -71,9 +72,13 @@ func readLayout(ctx context.Context, on querier, p place) (l layout, err error) 
 			names = append(names, r.String())
 		}
 	}
-	l.tables, err = query(ctx, on, func(p *placement) []any { return []any{&p.table, &p.managed, &p.spread, &p.group} },
-		statement(placementsSQL, p.store.tables), names)
+	l.tables, err = readPlacements(ctx, on, p.store.tables, names)
 	return l, err
+}
+
+// readPlacements returns a placement for each of the names.
+func readPlacements(ctx context.Context, on querier, t dialect.Tables, names []string) ([]placement, error) {
+	return query(ctx, on, func(p *placement) []any { return []any{&p.table, &p.managed, &p.spread, &p.group} }, statement(placementsSQL, t), names)
 }
 
 const (

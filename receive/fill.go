@@ -4,8 +4,6 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/google/uuid"
-
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
@@ -126,7 +124,7 @@ func copyOf(e event, missing [16]byte) event {
 	delete(e.Headers, frozen.ExpiryHeader)
 	delete(e.Headers, frozen.ReplayOfHeader)
 	e.Headers = withHeader(e.Headers, frozen.ReplayOfHeader, e.ID.String())
-	e.ID, e.Revision = uuid.NewSHA1(e.ID, append([]byte("behind "), missing[:]...)), 0
+	e.ID, e.Revision = frozen.RepeatID(e.ID, missing), 0
 	return e
 }
 

@@ -3,6 +3,8 @@ package sqlserver
 import (
 	"context"
 	"database/sql"
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -28,7 +30,9 @@ import (
 
 // noSnapshots is the warning of Inspect.
 const noSnapshots = "READ_COMMITTED_SNAPSHOT is OFF, so lists, searches and repairs of messages may wait for open transactions and time out, " +
-	"though delivery does not: run ALTER DATABASE CURRENT SET READ_COMMITTED_SNAPSHOT ON while no other session uses the database"
+	"though delivery does not: " + turnSnapshotsOn
+
+const turnSnapshotsOn = "run ALTER DATABASE CURRENT SET READ_COMMITTED_SNAPSHOT ON while no other session uses the database"
 
 const snapshotsSQL = `
 SELECT CAST(d.is_read_committed_snapshot_on AS int) FROM sys.databases AS d WHERE d.name = DB_NAME()`
@@ -44,6 +48,16 @@ func (s *store) loadSnapshots(ctx context.Context, tx *sql.Tx) (bool, error) {
 		s.snapshots.Store(&on.V)
 	}
 	return on.V, err
+}
+
+// checkLog implements [dialect.SQL.CheckLog]. Without snapshots, a list skips the ready rows that a settle has locked.
+// If that settle rolls back, a reader has found those messages in no table.
+func (s *store) checkLog(ctx context.Context, db dialect.DB) error {
+	var on bool
+	if err := sqlstore.Row(ctx, db, read, []any{&on}, s.sql.snapshots); err != nil || on {
+		return err
+	}
+	return fmt.Errorf("%w: READ_COMMITTED_SNAPSHOT is OFF, so a reader could miss messages: %s", errors.ErrUnsupported, turnSnapshotsOn)
 }
 
 const chooseUnlockedSQL = `

@@ -46,7 +46,8 @@ var actions = map[string]action{
 	},
 	outbox.ActionReplay: {
 		Word: "Replay", past: "replayed", ofDone: true,
-		Effect: "The messages are delivered with the same ids, marked as a replay. Consumers skip those they have already handled.",
+		Effect: "The messages are delivered with the same ids, marked as a replay. Consumers skip those they have already handled. " +
+			"One that lacks a message gets it behind the newer ones of its key, so mend a consumer's loss with a catch-up instead.",
 		fields: filterFields("since", "until", "all", "limit"), states: []string{outbox.Published, outbox.Discarded, outbox.Expired},
 		choose: func(box *outbox.Outbox, ctx context.Context, f outbox.Filter, limit int) (*outbox.Selection, error) {
 			return box.SelectReplay(ctx, f, outbox.ReplayOptions{Limit: limit})

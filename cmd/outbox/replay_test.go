@@ -127,3 +127,41 @@ func TestFailedDryRunClaimsNoReplay(t *testing.T) {
 	execSQL(s, "UPDATE outbox_done SET done_at = pos + (pos = 501) * 0.5")
 	hides(t, s.Says(cli.ExitFailed, "replay --all --dry-run", "501.5"), "replayed", "--resume")
 }
+
+func TestReplayAfterAPurge(t *testing.T) {
+	t.Parallel()
+	s := cmdtest.Migrated(t)
+	prints(s, "replay --since 1h --dry-run --all", "0 messages would be replayed")
+	s.EnqueueKeys("orders", 1, "a")
+	s.Deliver()
+	s.Says(cli.ExitOK, "replay --since 1h --dry-run", "1 message")
+	s.OK("", "purge", "--older-than", "0s")
+	s.EnqueueKeys("orders", 1, "a", "b")
+	s.Deliver()
+
+	const noVerdict, note = 4, "all its done messages only since"
+	s.Says(cli.ExitOK, "replay --all --dry-run", "2 messages")
+	s.Says(noVerdict, "replay --since 1h --dry-run", "2 messages would be replayed", note)
+	s.Says(noVerdict, "replay --since 1h --dry-run --json", `"kept_since"`, note)
+	for _, flags := range []string{"", " --json", " --new-ids"} {
+		s.Says(noVerdict, "replay --since 1h"+flags, note)
+		if got := s.Deliver(); len(got) != 2 {
+			t.Errorf("with %q, %d messages were replayed, want the 2 that are left", flags, len(got))
+		}
+	}
+	hides(t, s.OK("", "audit", "--json"), note) // the replays did not fail
+}
+
+func TestNewIDsLeaveNoKeyBehind(t *testing.T) {
+	t.Parallel()
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a")
+	s.EnqueueKeys("refunds", 1, "a")
+	s.Deliver()
+	s.Says(cli.ExitUsage, "replay --topic orders --new-ids", "leaves out 1 newer message", "1 key", "--reorder")
+	s.EnqueueKeys("orders", 1, "a")
+	s.Says(cli.ExitOK, "replay --key a --new-ids --dry-run", "3 messages would be replayed", "1 waiting message")
+	s.Says(cli.ExitOK, "replay --key a --new-ids", "3 messages replayed")
+	s.Says(cli.ExitOK, "replay --topic orders --new-ids --reorder", "1 message replayed", "out of order")
+	s.Says(cli.ExitOK, "audit", "--new-ids --reorder")
+}

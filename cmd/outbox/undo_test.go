@@ -92,5 +92,5 @@ func TestReplayCountsKeysThatHaveGoneOn(t *testing.T) {
 	hides(t, s.Says(cli.ExitOK, "replay --all --dry-run"), "gone on")
 	enqueueData(s, "waiting", "3")
 	s.Says(cli.ExitOK, "replay --topic orders --dry-run", "gone on in 2 keys")
-	s.Says(cli.ExitOK, "replay --topic orders --dry-run --new-ids", "gone on in 2 keys")
+	s.Says(cli.ExitOK, "replay --topic orders --dry-run --new-ids --reorder", "gone on in 2 keys")
 }

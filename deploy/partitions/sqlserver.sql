@@ -11,6 +11,8 @@ CREATE NONCLUSTERED INDEX outbox_done_id ON dbo.outbox_done (id, done_at, pos)
     WITH (ALLOW_PAGE_LOCKS = OFF, DROP_EXISTING = ON) ON outbox_done_day (done_at);
 
 -- Daily, here on 3 December: add a day and drop the oldest. Settles wait for these locks.
+-- First run `outbox purge --older-than RETENTION --limit 1`, which records what may be gone.
+-- Then drop only days that are older than that.
 SET LOCK_TIMEOUT 1000;
 ALTER PARTITION SCHEME outbox_done_day NEXT USED [PRIMARY];
 ALTER PARTITION FUNCTION outbox_done_day() SPLIT RANGE ('2026-12-05');

@@ -225,3 +225,27 @@ func TestPartitionDoneInSmallerSteps(t *testing.T) {
 		f.Is("rows", f.Count(`SELECT COUNT(*) FROM {done}`), 20)
 	})
 }
+
+func TestPartitionsKeepTheLog(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		f.done(`UTC_TIMESTAMP(6) - INTERVAL 3 DAY`, 3)
+		f.Exec(`DELETE FROM {done} WHERE pos > 1`) // so the copy cannot raise the counter far enough
+		f.partition()
+		f.done(`UTC_TIMESTAMP(6)`, 1)
+		f.Is("rows with a new number", f.Count(`SELECT COUNT(*) FROM {done} WHERE pos > 3`), 1)
+
+		f.Exec(`ALTER TABLE {done} PARTITION BY RANGE COLUMNS (done_at) (PARTITION a VALUES LESS THAN ('` + f.day(-2) + `'), PARTITION z VALUES LESS THAN (MAXVALUE))`)
+		enginetest.DropMarks(&f.Fixture)
+
+		f.Exec(`CREATE TABLE {schema}.{name:done_before} (pos BIGINT PRIMARY KEY)`)
+		f.RefusesLog("--partition-done")
+	})
+}
+
+func TestNewPartitionsAreWhole(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		f.partition()
+		f.done(`UTC_TIMESTAMP(6)`, 1)
+		f.Is("horizon", f.Whole(), 0)
+	})
+}

@@ -239,3 +239,30 @@ func TestConformancePartitioned(t *testing.T) {
 	enginetest.RunPartitioned(t, target(t, containers.Servers(t, "postgres")[0]),
 		"Settle/ExactlyTheRowsNamed|Operator/.*|Relay/(ReplaySameID|DiscardIsRecorded)|Purge/OnlyDone", 6)
 }
+
+func TestPartitionsKeepTheLog(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		f.utc()
+		f.done(`now() - interval '3 days'`, 3)
+		f.Exec(`DELETE FROM {done} WHERE pos = 3`)
+		f.partition()
+		f.done(`now()`, 1)
+		f.Is("numbers", f.List(`SELECT pos FROM {done} ORDER BY done_at, pos`), "[1 2 4]")
+
+		f.Exec(`ALTER TABLE {done} DETACH PARTITION {schema}.{name:done_before}`)
+		f.Exec(`DELETE FROM {schema}.{name:done_before} WHERE pos = 4`)
+		f.Exec(`ALTER TABLE {done} ATTACH PARTITION {schema}.{name:done_before} FOR VALUES FROM (MINVALUE) TO ('` + f.day(-2) + `')`)
+		enginetest.DropMarks(&f.Fixture)
+
+		f.Exec(`ALTER TABLE {done} ALTER pos SET CACHE 20`)
+		f.RefusesLog("takes 20 numbers", "CACHE 1")
+	})
+}
+
+func TestNewPartitionsAreWhole(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		f.partition()
+		f.done(`now()`, 1)
+		f.Is("horizon", f.Whole(), 0)
+	})
+}

@@ -18,6 +18,10 @@ CREATE TABLE {done} (
 -- For replay by id: an index in each partition.
 CREATE INDEX ON {done} (id);
 
+-- pos goes on where it was, since readers of done take it for the order of arrival.
+SELECT setval(pg_get_serial_sequence(pg_typeof(NULL::{done})::text, 'pos'),
+    nextval(pg_get_serial_sequence(pg_typeof(NULL::{before})::text, 'pos')), false);
+
 ALTER TABLE {before} ALTER COLUMN pos DROP IDENTITY;
 ALTER TABLE {done} ATTACH PARTITION {before}
     FOR VALUES FROM (MINVALUE) TO ((date_trunc('day', now() AT TIME ZONE 'UTC') + interval '1 day') AT TIME ZONE 'UTC');

@@ -1591,6 +1591,11 @@ WITH moved AS (
 )
 SELECT greatest(max(seq), $2::bigint) FROM moved
 
+-- posCache --
+SELECT s.seqrelid::regclass::text, s.seqcache
+FROM pg_catalog.pg_sequence AS s
+WHERE s.seqrelid = pg_get_serial_sequence($1::text, 'pos')::regclass
+
 -- sequence --
 SELECT s.seqcache, s.seqincrement, s.seqcycle
 FROM pg_catalog.pg_sequence AS s

@@ -29,6 +29,7 @@ func TestNewDatabase(t *testing.T) {
 		"Parked":           (*fixture).lookAtParked,
 		"BusyLane":         (*fixture).lookBesideBusyLane,
 		"UndoneDelete":     (*fixture).readBesideDelete,
+		"Log":              func(f *fixture) { f.RefusesLog("SET READ_COMMITTED_SNAPSHOT ON") },
 		"Surface":          func(f *fixture) { storetest.SurfaceSkipsOpenProducer(&f.Fixture) },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -111,6 +111,7 @@ var steps = []step{
 	{need: linear, line: "replay --topic orders --dry-run", says: `\b$N\b`},
 	{need: linear, line: "replay --topic orders", says: `\b$N\b`},
 	{need: linear, line: "replay --topic stock --new-ids --dry-run", analyze: true, says: `\b$N\b`},
+	{need: linear, line: "replay --topic stock --new-ids --reorder --dry-run", says: `\b$N\b`},
 	{need: linear, line: "relay --publish $DSN#prefix=billing --until-empty"},
 
 	{need: linear, line: "status --prefix billing", analyze: true},

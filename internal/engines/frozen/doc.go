@@ -17,6 +17,7 @@
 //
 //	deadline                the header "expirytime", in RFC 3339                       headers.go
 //	original of a copy      the header "replayof"                                      headers.go
+//	copy by a catch-up      that header, and an id of version 8                        repeat.go
 //	number of edits         the header "outboxedited"                                  headers.go
 //	outboxes passed         the header "originvia", with a mark for each               via.go
 //	topic from an outbox    the header "originroute"                                   route.go

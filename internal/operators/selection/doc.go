@@ -18,6 +18,8 @@
 //   - plan.go is where a replay starts. It decides whether the replay needs a list, which done.go selects.
 //   - run.go paces a replay's steps, and position.go encodes where to resume.
 //   - replay.go replays one step of a list, or undoes a discard. copy.go gives the messages new ids.
+//   - newer.go keeps a replay with new ids from leaving a key in an old state, and members.go finds the keys' messages for it.
+//   - kept.go finds out whether the done table still has all of a replay's span.
 //   - order.go counts what a command does to the order of keys, and keys.go searches the tables for that.
 //   - undo.go selects the discarded messages that can safely return.
 //   - edit.go reads and stores the contents of edits, in steps of bounded size.

@@ -15,6 +15,8 @@ type Request struct {
 	// Cursor fixes the times. Its DoneAt and Pos are the rank of the last message that was replayed.
 	Cursor dialect.Cursor
 	NewIDs bool
+	// Reorder lets a replay with new ids leave out the newer messages of its keys.
+	Reorder bool
 	// InOrder makes an undo fail if it cannot return messages to their place.
 	InOrder bool
 	// Tables names the outbox, so that no other accepts its positions.
@@ -23,12 +25,18 @@ type Request struct {
 	rules []control.Rule // the pauses and TTLs, once a plan has read them
 }
 
-// rank returns a done row's rank. Published messages are replayed in the order in which they were done. Others became
-// done in any order, so they are sorted by seq, and scheduled ones follow by due time.
+// keepsOrder reports whether the replay must leave each key with its newest message; see newer.go.
+func (q *Request) keepsOrder() bool { return q.NewIDs && !q.Reorder }
+
+// inDoneOrder reports whether the messages go in the order in which they were done. That differs from their keys'
+// order if they were discarded, if one has passed a dead letter, or if the clock was set back.
+func (q *Request) inDoneOrder() bool { return q.Outcome == dialect.Published && !q.keepsOrder() }
+
+// rank returns a done row's rank. Unless that is its place in the done table, it is its seq, and scheduled messages follow by due time.
 // Those ranks are negative, unlike any time.
 func (q *Request) rank(r *Row) rank {
 	switch {
-	case q.Outcome == dialect.Published:
+	case q.inDoneOrder():
 		return rank{r.At, r.Pos}
 	case r.Seq == 0:
 		return rank{math.MinInt64/2 + r.Due, r.Pos}
@@ -50,7 +58,7 @@ func (s *Source) ForReplay(ctx context.Context, q Request, limit int) (*Set, err
 			if q.rank(r).compare(after) > 0 {
 				set.add(r, q.rank(r))
 			}
-			return !set.full() || q.Outcome != dialect.Published
+			return !set.full() || !q.inDoneOrder()
 		})
 	})
 }
@@ -103,7 +111,7 @@ func (s *Source) replayable(ctx context.Context, q *Request, rows []Row) ([]Row,
 		ids = append(ids, q.copyIDs(&rows[i])...)
 	}
 	history := make(map[[16]byte][]Row)
-	for _, table := range []dialect.Table{dialect.ReadyTable, dialect.ParkedTable, dialect.DoneTable} { // as messages move
+	for _, table := range messageTables {
 		found, err := s.byID(ctx, table, Filter{Headers: q.Headers}, ids)
 		if err != nil {
 			return nil, err

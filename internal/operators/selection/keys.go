@@ -141,9 +141,8 @@ func (s *Source) tallyParked(ctx context.Context, byLane map[int][]int64, visit 
 	if !slices.ContainsFunc(slices.Collect(maps.Values(byLane)), func(keys []int64) bool { return len(keys) > Step }) {
 		return s.lookUpParked(ctx, byLane, visit)
 	}
-	placed := dialect.Filter{States: []string{dialect.Retry, dialect.Shelved, dialect.Held, dialect.Dead}}
 	return s.pages(ctx, Row{}, func(last Row, n int) ([]Row, error) {
-		return s.tables.Parked(ctx, placed, last.Pos, n)
+		return s.tables.Parked(ctx, placedStates, last.Pos, n)
 	}, func(page []Row) error {
 		for i := range page {
 			r := &page[i]

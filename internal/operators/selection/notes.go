@@ -14,12 +14,16 @@ type Notes []string
 
 // Count adds a note about n things, unless n is 0. The format's first verb gets the number and the noun.
 func (l *Notes) Count(n int, noun, format string) {
+	if n > 0 {
+		*l = append(*l, fmt.Sprintf(format, count(n, noun)))
+	}
+}
+
+func count(n int, noun string) string {
 	if n > 1 {
 		noun += "s"
 	}
-	if n > 0 {
-		*l = append(*l, fmt.Sprintf(format, fmt.Sprint(n, " ", noun)))
-	}
+	return fmt.Sprint(n, " ", noun)
 }
 
 // Some adds a note about n of the selected messages, unless n is 0.
@@ -64,6 +68,7 @@ func (p *Plan) Notes() (notes Notes) {
 		}
 		notes = append(notes, note)
 	}
+	notes.Count(p.waiting, "waiting message", "this includes %s of the same keys, to be delivered now and again behind the copies, so that no key ends in an old state")
 	notes.Count(p.Spared.Overtaken, "message", "this leaves %s discarded for that reason: --reorder sends those too")
 	notes.Count(p.Spared.Expired, "expired message", "this leaves out %s: to send one anyway, give its --id to outbox replay")
 	notes.Count(p.Spared.Losses, "notice", "this leaves out %s of a loss: to raise an alarm again, "+nameLoss)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
@@ -100,4 +101,25 @@ func KeepBehindReader(f *storetest.Fixture, p dialect.Partitioner, db dialect.DB
 		return queued
 	})
 	f.OK(reader.Rollback())
+}
+
+// DropMarks checks that only a dropped day leaves a mark. The done table must have rows in a partition that ended two days ago.
+func DropMarks(f *storetest.Fixture) {
+	f.Helper()
+	const day = 24 * time.Hour
+	keep := func(age time.Duration) (dropped int, mark int64) {
+		f.Helper()
+		kept, err := f.Box(f.DB).KeepPartitions(f.Context(), age)
+		f.OK(err)
+		gaps, err := control.ReadGaps(f.Context(), f.Store, f.DB)
+		f.OK(err)
+		return kept.Dropped, gaps.Purged
+	}
+	dropped, mark := keep(5 * day)
+	f.Is("dropped days, mark and horizon", []any{dropped, mark, f.Whole()}, "[0 0 0]")
+	now, err := f.Store.Clock(f.Context(), f.DB)
+	f.OK(err)
+	dropped, mark = keep(2 * day)
+	f.Is("dropped days", dropped, 1)
+	f.Is("the mark covers the day, and no later row", mark >= now.Truncate(day).Add(-2*day).UnixMicro() && mark < now.Add(-day).UnixMicro(), true)
 }

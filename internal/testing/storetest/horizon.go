@@ -1,9 +1,11 @@
 package storetest
 
 import (
+	"errors"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/operators/donelog"
 )
@@ -14,6 +16,14 @@ func (f *Fixture) Whole() int64 {
 	h, err := donelog.ReadHorizon(f.Context(), f.Resolved(), f.DB)
 	f.OK(err)
 	return h.Whole
+}
+
+// RefusesLog checks that the done table cannot be read as a log, and that the error has the given parts.
+func (f *Fixture) RefusesLog(parts ...string) {
+	f.Helper()
+	_, err := donelog.Open(f.Context(), engine.Of(f.bound()), f.DB)
+	f.Says(err, parts...)
+	f.Is("the log is unsupported", errors.Is(err, errors.ErrUnsupported), true)
 }
 
 // between returns a time that is after all rows so far, and before all later ones.
@@ -31,6 +41,8 @@ func testHorizon(f *Fixture) {
 	ctx, box := f.Context(), f.bound()
 	marks := func() int64 { return f.Count(`SELECT COUNT(*) FROM {control}`) }
 	f.Is("horizon of a new outbox", f.Whole(), 0)
+	_, err := donelog.Open(ctx, engine.Of(box), f.DB)
+	f.OK(err)
 	f.Insert(lettered("a1 a2 a3 a4")...)
 	lease := f.Claim(1, "me")
 	f.Is("horizon before the first settle", f.Whole(), 0)
@@ -40,7 +52,7 @@ func testHorizon(f *Fixture) {
 	f.Is("horizon before any purge", f.Whole(), 0)
 
 	f.Is("purged", f.number(box.Purge(ctx, time.Hour, 0)), 0)
-	_, err := box.KeepPartitions(ctx, 0)
+	_, err = box.KeepPartitions(ctx, 0)
 	f.OK(err)
 	f.Is("entries after a purge of nothing", marks(), 0)
 

@@ -38,7 +38,7 @@ func (f *Fixture) checkKeyOrder(owner *Fixture) {
 	f.Is("discarded", f.apply(box, s), 3)
 	owner.Settle(lease, dialect.Settlement{Archive: true, Published: owner.Refs("b2", "x")})
 
-	s = selected(box.SelectReplay(ctx, discarded, outbox.ReplayOptions{NewIDs: true}))
+	s = selected(box.SelectReplay(ctx, discarded, outbox.ReplayOptions{NewIDs: true, Reorder: true}))
 	f.Is("order of a replay that appends", s.Order(), outbox.Order{OvertakenKeys: 2})
 	s = selected(box.SelectUndo(ctx, discarded, outbox.UndoOptions{}))
 	f.Is("order of the undo", s.Order(), outbox.Order{OvertakenKeys: 1})

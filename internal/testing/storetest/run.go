@@ -12,7 +12,7 @@ import (
 // ownTables names the tests that need a new outbox.
 var ownTables = []string{
 	"EditDuringMove", "EraseDuringMove", "Identity", "MoveHoldsLanes", "NewerSchema", "Reports", "Stamp", // they change the schema
-	"Discard", "Horizon", "ParkedFilters", "Purge", "SettleMoves", // they expect sequences to start at 1
+	"Discard", "Horizon", "ParkedFilters", "Purge", "ReplayAfterAPurge", "SettleMoves", // they expect sequences to start at 1
 	"ArchiveCost", "KeyCostFlat", "PartsCost", "NextDueReadsFew", "ShelfCostFlat", // other tests' deleted rows and statistics would count
 }
 

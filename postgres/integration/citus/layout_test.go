@@ -119,6 +119,7 @@ func TestWhatIsOff(t *testing.T) {
 	h, err := f.Store.(dialect.Sweeper).Horizon(t.Context(), f.DB, dialect.Floors{})
 	f.OK(err)
 	f.Is("horizon", h, dialect.Horizon{})
+	f.RefusesLog("on a worker")
 	f.Says(tail.Publish(t.Context(), f.DB, f.Tables), "without the tail")
 	_, err = f.Store.(dialect.Partitioner).PartitionDone(t.Context(), f.DB)
 	f.Is("partitions are unsupported", errors.Is(err, errors.ErrUnsupported), true)

@@ -22,10 +22,11 @@ var Replay = cli.Command{
 	Help: `
 Published, discarded and expired messages are called done, and are kept until the
 retention ends. This command publishes them again, oldest first, with the same ids and
-marked as a replay. Consumers that deduplicate by id will skip them. Discarded
-messages are replayed only with --id or --state discarded, which includes the expired
-ones. --state expired selects only those. A replay has no deadline. Give a filter, or
---all.
+marked as a replay. Consumers that deduplicate by id will skip them, but one that lacks
+a message gets it behind the newer ones of its key: to mend one consumer's loss, use
+outbox catch-up. Discarded messages are replayed only with --id or --state discarded,
+which includes the expired ones. --state expired selects only those. A replay has no
+deadline. Give a filter, or --all.
 
 In a replay of only discarded or expired messages, each returns to its old place in
 its key, and is not selected again. A scheduled one keeps its due time. With --new-ids
@@ -35,11 +36,14 @@ back, prefer outbox undo, which leaves out those keys and expired messages.
 
 With --new-ids, consumers handle the messages again: each gets a new id, and the
 header replayof with its old one. To reach only one consumer, replay that consumer's
-own outbox, with its name as --prefix.
+own outbox, with its name as --prefix. No key may end in an older state. So it refuses a
+filter or a limit that leaves out a newer done message of a selected key, and it also
+repeats the newer ones that wait or arrive meanwhile. --reorder turns both off.
 
 --since and --until select by the time a message was done. Give a timestamp, or an age
 by the database's clock.
---enqueued-since selects by the time it was enqueued.
+--enqueued-since selects by the time it was enqueued. If a purge may have taken messages
+since that time, the command replays the others, says so, and exits with 4.
 
 A replay runs in small transactions. If interrupted, it prints how to continue: the
 same command with --resume replays no message twice. --limit applies to each run. If the
@@ -48,10 +52,10 @@ server's timeout ends the search, narrow it with --since and --until.` + scope.C
   outbox replay --topic orders --since 2h --until 30m --dry-run
   outbox replay --topic orders --since 2h --until 30m --rate 200
   outbox replay --state expired --topic orders --since 10m
-  outbox replay --prefix billing --type order.placed --since 2h --new-ids`,
+  outbox replay --prefix billing --since 2h --new-ids`,
 	FlagGroups: []cli.FlagGroup{
 		{Title: "Filter flags", Names: "id key topic type header state since until error exact-error enqueued-since all"},
-		{Title: "Replay flags", Names: "dry-run limit rate new-ids resume"},
+		{Title: "Replay flags", Names: "dry-run limit rate new-ids reorder resume"},
 	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
@@ -67,6 +71,7 @@ server's timeout ends the search, narrow it with --since and --until.` + scope.C
 		fs.IntVar(&opts.Rate, "rate", 0, "a rate limit: replay at most this `number` of messages per second in each outbox; 0: no limit")
 		fs.StringVar(&opts.Resume, "resume", "", "continue from the `position` that an interrupted replay printed; use the same filter")
 		fs.BoolVar(&opts.NewIDs, "new-ids", false, "give the messages new ids, so that consumers handle them again")
+		fs.BoolVar(&opts.Reorder, "reorder", false, "with --new-ids, take only the selected messages, although they may then overwrite newer data")
 		fs.BoolVar(&opts.DryRun, "dry-run", false, "count the messages without changing them")
 		asJSON := fs.Bool("json", false, "print a JSON object with the number")
 		return func(ctx context.Context, p *cli.Process) error {
@@ -105,7 +110,7 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 	}
 	r.whyNone += headerHint(f)
 	onlyPublished := byDefault || slices.Equal(f.States, []string{outbox.Published})
-	needsCount := opts.DryRun || opts.Limit > 0 || p.Progress().Visible()
+	needsCount := opts.DryRun || opts.NewIDs || opts.Limit > 0 || p.Progress().Visible()
 	run := r.replaySelection
 	if onlyPublished && !needsCount {
 		run = r.replayUncounted
@@ -122,7 +127,19 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 	return reply, fmt.Errorf("%w\nat least %s replayed before; continue with the same command and %s--resume %s", broken, cli.Messages(broken.Replayed), rest, broken.Resume)
 }
 
-const sameIDsHint = "consumers skip the messages that they have handled; --new-ids makes them handle those again\n"
+const sameIDsHint = "consumers skip the messages that they have handled; --new-ids makes them handle those again\n" +
+	"a consumer that lacks a message gets it behind the newer ones of its key; outbox catch-up mends one consumer's loss in order\n"
+
+// incomplete marks the reply of a replay whose span a purge has reached, unless keptSince is zero.
+func incomplete(reply scope.Reply, keptSince time.Time) (scope.Reply, error) {
+	result, ok := reply.JSON.(map[string]any)
+	if !ok || keptSince.IsZero() {
+		return reply, nil
+	}
+	result["kept_since"] = keptSince
+	reply.State = "incomplete"
+	return reply, cli.ErrInconclusive
+}
 
 func (r repair) replaySelection(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Filter, opts outbox.ReplayOptions) (_ scope.Reply, err error) {
 	progress := replayProgress{p: p, o: o}
@@ -140,10 +157,14 @@ func (r repair) replaySelection(ctx context.Context, p *cli.Process, o *database
 		p.Tell(sameIDsHint)
 	}
 	r.split = len(f.States) > 1 || len(states) > 1
-	return r.run(ctx, p, o)
+	reply, err := r.run(ctx, p, o)
+	if err != nil {
+		return reply, err
+	}
+	return incomplete(reply, r.selection.KeptSince())
 }
 
-// replayUncounted replays published messages, without the notes of a dry run. A count would nearly double the time.
+// replayUncounted replays published messages with their ids, without the notes of a dry run. A count would nearly double the time.
 func (r repair) replayUncounted(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Filter, opts outbox.ReplayOptions) (scope.Reply, error) {
 	operator, err := r.by.as(o)
 	if err != nil {
@@ -152,8 +173,11 @@ func (r repair) replayUncounted(ctx context.Context, p *cli.Process, o *database
 	progress := replayProgress{p: p, o: o}
 	opts.Progress = progress.report
 	n, err := operator.ReplayWith(ctx, f, opts)
-	if n > 0 && !opts.NewIDs {
+	if n > 0 {
 		p.Tell(sameIDsHint)
+	}
+	if purged, ok := errors.AsType[*outbox.PurgedError](err); ok {
+		return incomplete(r.reply(r.done, n, n, tell(p, o, []string{purged.Error()})), purged.KeptSince)
 	}
 	if err != nil && n > 0 {
 		err = fmt.Errorf("%w (at least %s replayed before)", err, cli.Messages(n))

@@ -26,8 +26,7 @@ message whose key has gone on: a newer one was published, or that cannot be rule
 discarded lists what was left out.
 
 That check misses published messages that are not on record. They may have been purged,
-not stored, sent just before a relay was killed, or sent with --retention 0 before a
-move.
+or sent just before a relay was killed.
 
 Pause with --wait first, so that no key goes on while the command runs. If it is
 interrupted, run it again. --since and --until select by the time of the discard.` + scope.ChangeHelp,

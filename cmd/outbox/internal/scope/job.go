@@ -77,8 +77,10 @@ type Outcome struct {
 	err          error
 }
 
-// Failed reports whether the job failed. A finding is not a failure.
-func (o Outcome) Failed() bool { return o.err != nil && !errors.Is(o.err, cli.ErrFinding) }
+// Failed reports whether the job failed. A finding or a doubt is not a failure.
+func (o Outcome) Failed() bool {
+	return o.err != nil && !errors.Is(o.err, cli.ErrFinding) && !errors.Is(o.err, cli.ErrInconclusive)
+}
 
 // finish replaces the reply with that of its Then, if it has one.
 func (o *Outcome) finish() {
@@ -228,7 +230,7 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 	}
 	defer time.AfterFunc(s.Timeout, func() { own.Tell("still working; an interrupt stops it and prints all results\n") }).Stop()
 	r, err := j.do(ctx, &own, o)
-	if err != nil {
+	if err != nil && !errors.Is(err, cli.ErrInconclusive) {
 		r.State = "failed"
 	}
 	return r, err

@@ -15,7 +15,7 @@ func (t *Tables) Checking(headers map[string]string) *Tables {
 	return &checking
 }
 
-// WithLetters returns tables whose lists read each row's headers, and set [Row.Letter].
+// WithLetters returns tables whose lists read each row's headers, and set [Row.Letter] and [Row.Copy].
 func (t *Tables) WithLetters() *Tables {
 	reading := *t
 	reading.readsHeaders = true
@@ -28,6 +28,7 @@ func (t *Tables) judgeHeaders(r *Row, stored []byte) {
 	// Erased headers give none. If a value is not a string, the others still count.
 	_ = json.Unmarshal(stored, &headers)
 	r.Letter, r.ReplayOf = frozen.ReadLetter(r.Type, headers), headers[frozen.ReplayOfHeader]
+	r.Original, r.Copy = frozen.OriginalOf(r.ID, headers)
 	r.HasHeaders = len(t.headers) > 0 && hasHeaders(headers, t.headers)
 	if !r.HasHeaders {
 		r.NearHeaders = nearHeaders(headers, t.headers)
