@@ -141,7 +141,7 @@ func (s *store) checkLog(ctx context.Context, db dialect.DB) error {
 		if parts, err := s.partitions(ctx, tx, 0); err != nil || len(parts) == 0 {
 			return err
 		}
-		return fmt.Errorf("%w: some done messages are still in %s: wait for `outbox migrate --partition-done day`, or run it again", errors.ErrUnsupported, before)
+		return fmt.Errorf("%w: some done messages are still in %s: wait for the migration with --partition-done, or run it again", errors.ErrUnsupported, before)
 	})
 }
 

@@ -41,7 +41,7 @@ const exitCodes = `Exit codes:
   2    usage error: an unknown command or flag, a bad value
   3    a check failed: health found a limit exceeded, a promise was broken, or
        a consumer lacks messages
-  4    no verdict: conformance was inconclusive, or a consumer or a replay may lack messages
+  4    no verdict: conformance was inconclusive, or messages may be missing
   130  interrupted by SIGINT (Ctrl-C) before it was done, 143 by SIGTERM;
        relay and receive stop cleanly with 0, or at once at a second signal
 `
