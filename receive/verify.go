@@ -125,7 +125,8 @@ func (v VerifyResult) String() string {
 //
 // A message that the consumer lacks is missing only if it cannot be on its way: the relay delivers directly or by
 // webhook, or the consumer's receivers have caught up with their sources since. Verify waits up to 15 seconds for them
-// to report that. Otherwise the message is waiting, or unknown if no receiver works.
+// to report that. Otherwise the message is waiting, or unknown if no receiver works. While the broker's count is not
+// zero, a missing message counts as waiting for two more minutes.
 //
 // For a program that uses only package inbox, pass an outbox with that inbox's schema and prefix. Its other tables need not
 // exist. The program must record each message under the text of its id, or by its revision. What it has not recorded is

@@ -265,10 +265,28 @@ func TestVerifyCallsNothingMissingThatIsOnItsWay(t *testing.T) {
 	})
 	verifyTest(t, "the source reads again", func(a *audit) {
 		a.p.ship("k")
+		time.Sleep(3 * time.Minute)
 		a.caughtUp()
 		a.count(1)
 		time.Sleep(20 * time.Second)
 		a.want(receive.CannotKnow, 0, "k:waiting")
+	})
+	verifyTest(t, "newer messages pass those of a dead instance", func(a *audit) {
+		busy := func() {
+			for range 2 {
+				a.count(1)
+				a.store(a.p.enqueue("other", "other")...)
+				time.Sleep(3 * time.Second)
+			}
+			a.count(1)
+			time.Sleep(6 * time.Second)
+		}
+		a.p.ship("k")
+		busy()
+		a.want(receive.CannotKnow, 0, "k:waiting")
+		time.Sleep(2 * time.Minute)
+		busy()
+		a.want(receive.NotHandled, 0, "k:missing")
 	})
 	verifyTest(t, "a catch-up is under way", func(a *audit) {
 		a.p.ship("k")
@@ -401,12 +419,12 @@ func TestVerifyFindsTheGapOfARestore(t *testing.T) {
 func TestVerifySaysWhenItCannotKnow(t *testing.T) {
 	verifyTest(t, "the producer has purged", func(a *audit) {
 		a.p.ship("purged")
-		time.Sleep(time.Hour)
+		time.Sleep(2 * time.Minute)
 		a.store(a.p.ship("oldest")...)
 		since := time.Now()
 		a.store(a.p.ship("k")...)
 		a.handle()
-		_, err := a.p.o.Purge(a.t.Context(), 30*time.Minute, 0)
+		_, err := a.p.o.Purge(a.t.Context(), time.Minute, 0)
 		a.must(err)
 		a.want(receive.CannotKnow, 2, "", "only since")
 		a.opts.Since = since

@@ -3,6 +3,7 @@ package reception
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -36,49 +37,69 @@ type Source struct {
 	CaughtUp time.Time
 }
 
-// keepsUp is the highest age of CaughtUp at a busy consumer that keeps up: two counts and a report.
-const keepsUp = 15 * time.Second
+const (
+	// keepsUp is the highest age of CaughtUp at a busy consumer that keeps up: two counts and a report.
+	keepsUp = 15 * time.Second
+	// handover is how long a broker may keep messages for an instance that has died. Unless its count is zero, a receiver
+	// only estimates CaughtUp, and newer messages may pass those.
+	handover = 2 * time.Minute
+)
 
-// Sources reads the receivers' reports anew.
+// A report is a receiver's state, with the age of its CaughtUp.
+type report struct {
+	outbox.ReceiverState
+	Lag
+}
+
+// Sources reads the receivers' reports anew. The result is sorted by name.
 func (c *Consumer) Sources(ctx context.Context) (sources []Source, _ error) {
 	asked := time.Now()
-	reports, err := c.engine.Reports(ctx, c.box.DB())
+	stored, err := c.engine.Reports(ctx, c.box.DB())
 	if err != nil {
 		return nil, err
 	}
+	bySource := make(map[string][]report)
+	for _, row := range stored {
+		var r report
+		if json.Unmarshal([]byte(row.Text), &r) != nil {
+			r = report{ReceiverState: outbox.ReceiverState{Source: "an unreadable report"}}
+		}
+		r.Seen, r.Running = max(row.Seen, 0), r.Running && row.Seen < position.ReportSilence
+		bySource[r.Source] = append(bySource[r.Source], r)
+	}
 	mending, err := hold.Held(ctx, c.box)
-	unsure := make(map[string]bool)
-	backlog := make(map[string]bool)
-	for _, report := range reports {
-		var r struct {
-			outbox.ReceiverState
-			Lag
+	for _, name := range slices.Sorted(maps.Keys(bySource)) {
+		sources = append(sources, sumUp(name, bySource[name], asked, mending))
+	}
+	return sources, err
+}
+
+// sumUp joins the reports of one source, which were read no earlier than a time.
+func sumUp(name string, reports []report, asked time.Time, mending bool) Source {
+	s := Source{Name: name, Pushed: slices.Contains([]string{"", "signed webhooks", "unsigned webhooks"}, name)}
+	var full, backlog, recent bool
+	for i := range reports {
+		r := &reports[i]
+		if r.Running {
+			s.Running, s.Failing = true, s.Failing || r.Failure != ""
+			full, backlog = full || r.Full, backlog || r.Waiting > 0
 		}
-		if json.Unmarshal([]byte(report.Text), &r) != nil {
-			r.Source = "an unreadable report"
-		}
-		at := slices.IndexFunc(sources, func(s Source) bool { return s.Name == r.Source })
-		if at < 0 {
-			at = len(sources)
-			sources = append(sources, Source{Name: r.Source, Pushed: slices.Contains([]string{"", "signed webhooks", "unsigned webhooks"}, r.Source)})
-		}
-		s, running := &sources[at], r.Running && report.Seen < position.ReportSilence
-		s.Running = s.Running || running
-		s.Failing = s.Failing || running && r.Failure != ""
-		unsure[s.Name] = unsure[s.Name] || running && (mending || r.Full || r.Failure != "") // it may hold messages that no count includes
-		backlog[s.Name] = backlog[s.Name] || running && r.Waiting > 0
 		if r.Behind == nil {
 			continue
 		}
-		if t := asked.Add(-max(report.Seen, 0) - *r.Behind); t.After(s.CaughtUp) {
+		age := r.Seen + *r.Behind
+		recent = recent || age <= keepsUp
+		if r.Waiting != 0 {
+			age += handover
+		}
+		if t := asked.Add(-age); t.After(s.CaughtUp) {
 			s.CaughtUp = t
 		}
 	}
-	for i := range sources {
-		// A backlog that lasts may consist of old messages, which the source reads again after a failover or a rewind.
-		if s := &sources[i]; unsure[s.Name] || backlog[s.Name] && asked.Sub(s.CaughtUp) > keepsUp {
-			s.CaughtUp = time.Time{}
-		}
+	holds := s.Failing || full || s.Running && mending // a receiver may have messages that no count includes
+	rereads := backlog && !recent                      // after a failover or a rewind, the backlog has old messages
+	if holds || rereads {
+		s.CaughtUp = time.Time{}
 	}
-	return sources, err
+	return s
 }
