@@ -68,6 +68,7 @@ func BenchmarkVerify(b *testing.B) {
 
 // serverCPU limits each pool to one session, and returns a function that reads the CPU time of those.
 func serverCPU(b *testing.B, pools ...*sql.DB) func() time.Duration {
+	b.Helper()
 	var all []sessions.Session
 	for _, db := range pools {
 		db.SetMaxOpenConns(1)
@@ -82,6 +83,7 @@ func serverCPU(b *testing.B, pools ...*sql.DB) func() time.Duration {
 }
 
 func ownCPU(b *testing.B) time.Duration {
+	b.Helper()
 	var usage syscall.Rusage
 	must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())

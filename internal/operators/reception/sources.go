@@ -62,7 +62,7 @@ func (c *Consumer) Sources(ctx context.Context) (sources []Source, _ error) {
 	for _, row := range stored {
 		var r report
 		if json.Unmarshal([]byte(row.Text), &r) != nil {
-			r = report{ReceiverState: outbox.ReceiverState{Source: "an unreadable report"}}
+			r = report{Source: "an unreadable report"}
 		}
 		r.Seen, r.Running = max(row.Seen, 0), r.Running && row.Seen < position.ReportSilence
 		bySource[r.Source] = append(bySource[r.Source], r)

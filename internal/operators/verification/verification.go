@@ -160,7 +160,7 @@ func (r *run) walk(ctx context.Context, span donelog.Span) error {
 	}()
 	defer func() {
 		cancel()
-		for range pages { //nolint:revive // the reader must end first
+		for range pages { // the reader must end first
 		}
 	}()
 	for page := range pages {
