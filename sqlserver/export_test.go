@@ -14,7 +14,7 @@ import (
 // Rendered returns every statement of a store, for the golden files.
 func Rendered(s dialect.Store) string {
 	store, l := s.(*store), peek.List(s)
-	grants, _ := store.Grants(dialect.GrantOptions{})
+	grants, _ := store.Grants(dialect.GrantOptions{Names: map[string]string{"reader": "billing"}})
 	l.Add("grants", grants)
 	l.Add("session", sessionSQL)
 	l.Add("reads", readsSQL)

@@ -62,6 +62,14 @@ GRANT SELECT, INSERT, DELETE ON "Odd x"."ORDER_RECEIVER" TO outbox_consumer;
 -- Only with revisions.
 GRANT SELECT, INSERT, UPDATE ON "Odd x"."ORDER_PROGRESS" TO outbox_consumer;
 
+-- reader: catch-up, verify, and a consumer that mends its losses. It can read the messages of every topic.
+GRANT SELECT ON "Odd x"."ORDER_META" TO "BILLING";
+GRANT SELECT ON "Odd x"."ORDER" TO "BILLING";
+GRANT SELECT ON "Odd x"."ORDER_PARKED" TO "BILLING";
+GRANT SELECT ON "Odd x"."ORDER_DONE" TO "BILLING";
+GRANT SELECT ON "Odd x"."ORDER_LANE" TO "BILLING";
+GRANT SELECT ON "Odd x"."ORDER_CONTROL" TO "BILLING";
+
 -- reads --
 SELECT s.value FROM v$mystat s JOIN v$statname n ON n.statistic# = s.statistic#
 WHERE n.name = 'session logical reads'
