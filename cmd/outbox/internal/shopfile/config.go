@@ -29,7 +29,8 @@ var Command = cli.Command{
 A shop file is a YAML file that names many outboxes: those of several services, or one
 for each tenant. Give it as --config of relay, status and other commands. Its settings
 are the flags of outbox relay and outbox receive. An entry with "from" has a receiver,
-and one with "publish: none" has no relay. See docs/deliver/shop.md.
+and one with "publish: none" has no relay. A receiver mends its losses from the
+entries that it names with their topics, as in "producers: {orders: [orders]}". See docs/deliver/shop.md.
 
 "example" prints a file to start from.
 

@@ -110,3 +110,47 @@ func TestSchemasAreNotGuessed(t *testing.T) {
 		}
 	}
 }
+
+// A consumer gets its producer's settings, and restarts when they change.
+func TestProducersFollowAReload(t *testing.T) {
+	t.Parallel()
+	text := `
+outboxes:
+  billing: {dsn: 'postgres://db.invalid/b', prefix: billing, from: 'kafka://k.invalid?topics=a', producers: {tenants/t1: [orders]}}
+  tenants: {dsn: 'postgres://db.invalid/x', schema: t*, prefix: one, workers: 2, publish: 'kafka://k.invalid?prefix=app.{schema}.', source: '/t/{schema}'}`
+	file := cmdtest.File(t, text)
+	r := &Loader{P: &cli.Process{Getenv: func(string) string { return "" }}, Flags: &relayflags.Flags{ShopFile: file}}
+	defer r.CloseUnused(nil)
+	load := func() *Served {
+		t.Helper()
+		list, err := r.Load()
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Served = list
+		return list[0]
+	}
+	billing := load()
+	from := billing.Receive.Producers[0]
+	if got, want := fmt.Sprintln(from.Outbox.Tables().Schema, from.Outbox.Tables().Prefix, from.Topics, from.TopicPrefix, from.Source), "t1 one [orders] app.t1. /t/t1\n"; got != want {
+		t.Errorf("the producer is %q, want %q", got, want)
+	}
+	for _, c := range []struct {
+		old, new string
+		restarts bool
+	}{
+		{"workers: 2", "workers: 3", false},
+		{"[orders]", "[orders, refunds]", true},
+		{"db.invalid/x", "db.invalid/y", true},
+		{"prefix: one", "prefix: two", true},
+		{"app.", "shop.", true},
+		{"/t/", "/u/", true},
+	} {
+		text = strings.Replace(text, c.old, c.new, 1)
+		cmdtest.WriteFile(t, file, text)
+		before := billing
+		if billing = load(); (billing != before) != c.restarts {
+			t.Errorf("with %s, the consumer restarts: %t, want %t", c.new, billing != before, c.restarts)
+		}
+	}
+}
