@@ -27,6 +27,27 @@ func TestTrimmedEntriesAreCounted(t *testing.T) {
 	})
 }
 
+// The consumer was behind, and the trim has made it look as if it had caught up.
+func TestLossBeginsAtThePosition(t *testing.T) {
+	for name, harm := range map[string][]any{"trim": {"xtrim", orders, "maxlen", 0}, "delete": {"del", orders}} {
+		t.Run(name, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, b *broker, d *database) {
+				stored := time.Now().Add(-2 * time.Hour).Truncate(time.Millisecond)
+				b.must(t, "xadd", orders, stored.UnixMilli(), "data", numbered.Body(1, 0))
+				d.drain(b, 1)
+				b.must(t, "xadd", orders, stored.Add(time.Hour).UnixMilli(), "data", numbered.Body(2, 0))
+				b.must(t, harm...)
+				b.must(t, "xadd", orders, "*", "data", numbered.Body(3, 0))
+				d.past.CaughtUp, d.past.JoinedAt = time.Now(), time.Now()
+				d.drain(b, 3)
+				if got := d.backup().losses; len(got) != 1 || !got[0].Since.Equal(stored) || !got[0].OneTopic || got[0].Lasting {
+					t.Errorf("got the losses %+v, want one of the topic since %v", got, stored)
+				}
+			})
+		})
+	}
+}
+
 func TestTrimIsCountedWithAStalePosition(t *testing.T) {
 	onBoth(t, func(t *testing.T, b *broker, d *database) {
 		d.stale = true
