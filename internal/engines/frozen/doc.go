@@ -22,6 +22,7 @@
 //	outboxes passed         the header "originvia", with a mark for each               via.go
 //	topic from an outbox    the header "originroute"                                   route.go
 //	why lost or undecoded   the header "outbox-reason"                                 received.go
+//	span of a loss          the notice's payload, in JSON                              internal/operators/statusreport/loss.go
 //	undecoded delivery      the header "outbox-delivery", in JSON                      receive/undecodable.go
 //
 //	receipt                 an inbox record of the consumer "outbox.received"          received.go

@@ -107,27 +107,34 @@ func catchUp(t *testing.T, b Broker) {
 func RunFull(t *testing.T, b Broker) {
 	t.Helper()
 	t.Run("FullNotices", func(t *testing.T) {
-		s, billing, resume := loseWhileFull(t, b, false)
+		s, billing, resume := fillUp(t, b, false)
+		s.overrun(billing, 1)
 		notice := billing.awaitNotice()
 		if result := billing.catchUp(notice, false); !result.Complete() || result.Filled == 0 {
 			t.Errorf("a catch-up gives %+v, want a complete one", result)
 		}
 		resume()
-		s.ship(keys...)
-		billing.awaitSteps(s.since(billing))
 	})
 	t.Run("FullMends", func(t *testing.T) {
-		s, billing, resume := loseWhileFull(t, b, true)
+		s, billing, resume := fillUp(t, b, true)
+		billing.start()
+		s.overrun(billing, 2)
 		await.True(t, "the mend", func() bool { return billing.backlog() == s.shipped-billing.shippedBefore })
 		resume()
-		s.ship(keys...)
-		billing.awaitSteps(s.since(billing))
+		billing.wantNoNotice()
+	})
+	t.Run("FullInventsNoLoss", func(t *testing.T) {
+		s, billing, resume := fillUp(t, b, false)
+		s.must(b.Lose(t.Context(), s.topic, billing.name)) // only what the instance has stored or holds
+		time.Sleep(25 * time.Second)                       // the source looks several times
+		resume()
 		billing.wantNoNotice()
 	})
 }
 
-// loseWhileFull returns a running consumer that is paused and full, and for which the broker has dropped messages.
-func loseWhileFull(t *testing.T, b Broker, named bool) (_ *shop, _ *service, resume func()) {
+// fillUp returns a running consumer that is paused and full, and holds the last message. The function resume ends the pause,
+// and checks that each step is handled once.
+func fillUp(t *testing.T, b Broker, named bool) (_ *shop, _ *service, resume func()) {
 	level.Long(t, "waits until the source looks at a stalled reader")
 	t.Parallel()
 	s := newShop(t, b)
@@ -136,14 +143,22 @@ func loseWhileFull(t *testing.T, b Broker, named bool) (_ *shop, _ *service, res
 	if named {
 		billing.receive.Producers = []receive.Producer{s.producer()}
 	}
-	resume = billing.pause()
+	endPause := billing.pause()
 	billing.start()
 	billing.awaitJoined()
 	await.True(t, "a full backlog", func() bool {
-		s.ship(keys...)
+		s.ship(keys[0])
 		return billing.awaitFullOrStored()
 	})
-	s.ship(slices.Repeat(keys, receive.Batch/len(keys)+2)...) // more than the instance can hold
-	s.must(b.Lose(t.Context(), s.topic, billing.name))
-	return s, billing, resume
+	return s, billing, func() {
+		endPause()
+		s.ship(keys...)
+		billing.awaitSteps(s.since(billing))
+	}
+}
+
+// overrun ships more than a service's instances can hold, and lets the broker lose all that.
+func (s *shop) overrun(v *service, instances int) {
+	s.ship(slices.Repeat(keys, 2*instances*receive.Batch/len(keys)+1)...)
+	s.must(s.broker.Lose(s.t.Context(), s.topic, v.name))
 }
