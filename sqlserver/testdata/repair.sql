@@ -219,3 +219,15 @@ SELECT TOP (9) p.id, p.lane, p.replay, p.seq, p.revision, p.topic, p.type, p.[ke
 -- repair --
 SELECT TOP (9) d.id, d.lane, d.replay, d.seq, d.revision, d.topic, d.type, d.[key], d.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.created_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CAST(SYSUTCDATETIME() AS datetime2(6))), d.pos, d.attempts, d.reason, d.outcome, d.headers FROM [shop].[outbox_done] AS d WITH (INDEX (1)) WHERE 1 = 1
       AND headers <> 0x657261736564 AND done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at < CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND (done_at > CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) OR pos > @p4) ORDER BY d.done_at, d.pos
+
+-- repair --
+SELECT TOP (1) c.consumer FROM [shop].[outbox_inbox] c ORDER BY c.consumer
+
+-- repair --
+SELECT TOP (1) c.consumer FROM [shop].[outbox_inbox] c ORDER BY c.consumer DESC
+
+-- repair --
+SELECT TOP (1) c.consumer FROM [shop].[outbox_progress] c ORDER BY c.consumer
+
+-- repair --
+SELECT TOP (1) c.consumer FROM [shop].[outbox_progress] c ORDER BY c.consumer DESC
