@@ -81,6 +81,9 @@ func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err er
 		if err != nil {
 			return false, err
 		}
+		if err := s.noteMoving(ctx, tx, true); err != nil {
+			return false, err
+		}
 		for _, text := range []string{
 			"DROP TABLE IF EXISTS " + fresh, // unused until the rename
 			"CREATE TABLE " + fresh + " LIKE " + done,
@@ -108,6 +111,9 @@ func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err er
 			return false, err
 		}
 		if !some {
+			if err := s.noteMoving(ctx, tx, false); err != nil {
+				return false, err
+			}
 			return true, sqlstore.Exec(ctx, tx, "DROP TABLE "+before)
 		}
 		if err := size.Do(ctx, s, movedRows, func(n int) error { return moveDone(ctx, tx, before, done, strings.Join(columns, ", "), n) }); err != nil {
@@ -130,18 +136,29 @@ func firstPos(ctx context.Context, tx *sql.Tx, done string) (int64, error) {
 	return 1, err
 }
 
-// checkLog refuses a done table whose rows are still being moved into its partitions.
+// movingKind is the kind and the name of the control entry that exists while rows move into the partitions. Their old
+// table would not do as a sign, because a user without privileges on it cannot see it.
+const movingKind = "partitioning"
+
+// noteMoving stores or deletes that entry. The next DDL commits it.
+func (s *store) noteMoving(ctx context.Context, tx *sql.Tx, moving bool) error {
+	kind := []byte(movingKind)
+	if err := sqlstore.Exec(ctx, tx, s.sql.deleteEntry, kind, kind, 1); err != nil || !moving {
+		return err
+	}
+	return sqlstore.Exec(ctx, tx, s.sql.insertEntry, kind, kind, 1, []byte("{}"))
+}
+
+// checkLog refuses a done table whose rows are still moving into its partitions.
 func (s *store) checkLog(ctx context.Context, db dialect.DB) error {
-	before, bare := s.doneSibling("before")
+	if moving, err := s.Entries(ctx, db, movingKind); err != nil || len(moving) == 0 {
+		return err
+	}
 	return read(ctx, db, func(tx *sql.Tx) error {
-		var left bool
-		if _, err := sqlstore.QueryRow(ctx, tx, []any{&left}, tableExistsSQL, s.schema(), bare); err != nil || !left {
+		if parts, err := s.partitions(ctx, tx, 0); err != nil || len(parts) == 0 { // the tables were not swapped
 			return err
 		}
-		if parts, err := s.partitions(ctx, tx, 0); err != nil || len(parts) == 0 {
-			return err
-		}
-		return fmt.Errorf("%w: some done messages are still in %s: wait for the migration with --partition-done, or run it again", errors.ErrUnsupported, before)
+		return fmt.Errorf("%w: some done messages have not reached their partitions yet: wait for the migration with --partition-done, or run it again", errors.ErrUnsupported)
 	})
 }
 

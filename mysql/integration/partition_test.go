@@ -236,9 +236,19 @@ func TestPartitionsKeepTheLog(t *testing.T) {
 
 		f.Exec(`ALTER TABLE {done} PARTITION BY RANGE COLUMNS (done_at) (PARTITION a VALUES LESS THAN ('` + f.day(-2) + `'), PARTITION z VALUES LESS THAN (MAXVALUE))`)
 		enginetest.DropMarks(&f.Fixture)
+	})
+}
 
-		f.Exec(`CREATE TABLE {schema}.{name:done_before} (pos BIGINT PRIMARY KEY)`)
+func TestUnfinishedPartitionsAreNoLog(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.done(`UTC_TIMESTAMP(6)`, 1)
+		f.Exec(`CREATE TRIGGER {schema}.stop BEFORE DELETE ON {done} FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'interrupted'`)
+		_, err := f.Store.(dialect.Partitioner).PartitionDone(t.Context(), f.DB)
+		f.Says(err, "interrupted")
 		f.RefusesLog("--partition-done")
+		f.Exec(`DROP TRIGGER {schema}.stop`)
+		f.partition()
+		f.OK(f.Store.SQL().CheckLog(t.Context(), f.DB))
 	})
 }
 
