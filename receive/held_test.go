@@ -21,7 +21,7 @@ func (f *fixture) count(n int64) {
 	time.Sleep(10 * time.Second) // for the report
 }
 
-// In each case a message has been on its way for an hour, although an instance counts as caught up. A catch-up that
+// In each case a message has been on its way for minutes, although an instance counts as caught up. A catch-up that
 // begins later must not put a newer message of its key before it.
 func TestCatchUpDoesNotTrustEveryReport(t *testing.T) {
 	for name, mislead := range map[string]func(*testing.T, *fixture){
@@ -46,7 +46,7 @@ func TestCatchUpDoesNotTrustEveryReport(t *testing.T) {
 				f := start(t, receive.Config{})
 				f.join()
 				slow := p.ship("k")
-				time.Sleep(time.Hour)
+				time.Sleep(2 * time.Minute)
 				mislead(t, f)
 				since := time.Now()
 				p.ship("k")
@@ -64,7 +64,7 @@ func TestStandbyDatesALossByTheActiveInstance(t *testing.T) {
 		active.join()
 		held := time.Now()
 		active.count(1)
-		time.Sleep(time.Hour)
+		time.Sleep(2 * time.Minute)
 		standby := startOn(t, active.o, receive.Config{})
 		standby.count(0)
 		standby.noticeLoss(receive.Loss{})

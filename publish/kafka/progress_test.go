@@ -28,3 +28,23 @@ func TestProgressWaitsForTheSlowestPartition(t *testing.T) {
 		t.Errorf("reached %v, want offset 130", g.reached)
 	}
 }
+
+// The loss in a gap begins at CaughtUp, so a partition with a gap must not count as read.
+func TestLagKnowsGaps(t *testing.T) {
+	p := partitionOf{"orders", 0}
+	for name, c := range map[string]struct {
+		at  point
+		lag int64
+		gap bool
+	}{
+		"inside":                    {point{offset: 7}, 2, false},
+		"trimmed":                   {point{offset: 4}, 4, true},
+		"cut back":                  {point{offset: 10}, 4, true},
+		"rewound into what is gone": {point{offset: 1, peak: 5}, 4, false},
+	} {
+		s := &survey{positions: map[partitionOf]stored{p: {point: c.at}}, commits: map[partitionOf]ack{p: {point: c.at}}}
+		if lag, next := s.lag(offsets{p: 5}, offsets{p: 9}); lag != c.lag || (len(next) == 0) != c.gap {
+			t.Errorf("%s: got the lag %d and the offsets %v, want %+v", name, lag, next, c)
+		}
+	}
+}

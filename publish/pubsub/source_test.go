@@ -88,6 +88,9 @@ func TestSettings(t *testing.T) {
 		if err := errors.Join(s.run(t, f), s.warning); !says(err, c.err) || c.lost != (len(s.Losses()) > 0) {
 			t.Errorf("%s %v: got %v and %d losses, want %q", c.verb, c.answer, err, len(s.Losses()), c.err)
 		}
+		if c.lost && !s.Losses()[0].Lasting {
+			t.Errorf("%s %v: got %+v, want a lasting loss", c.verb, c.answer, s.Losses()[0])
+		}
 		if log := s.log.String(); !strings.Contains(log, c.logged) || strings.Count(log, "\n") != min(len(c.logged), 1) {
 			t.Errorf("%s %v: the log is %q, want %q once", c.verb, c.answer, log, c.logged)
 		}

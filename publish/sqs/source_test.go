@@ -120,6 +120,11 @@ func TestLosses(t *testing.T) {
 			if (len(s.Losses()) == 0) != (c.want == "") || !strings.Contains(fmt.Sprint(s.Losses()), c.want) || s.waiting != 9 {
 				t.Errorf("got the losses %v and %d waiting, want %q and 9", s.Losses(), s.waiting, c.want)
 			}
+			for _, l := range s.Losses() {
+				if !l.MayLast || !l.Since.Equal(s.Known.CaughtUp) {
+					t.Errorf("got %+v, want a loss that may last, since %v", l, s.Known.CaughtUp)
+				}
+			}
 		}
 	}
 }
