@@ -151,9 +151,9 @@ func (s *session) Instances(ctx context.Context) (int, error) {
 	return n, err
 }
 
-func (s *session) Lost(ctx context.Context, loss Loss) error {
+func (s *session) Lost(ctx context.Context, loss Loss) error { //nolint:contextcheck // a source's own timeouts are too short for a mend
 	if len(s.r.cfg.Producers) > 0 {
-		ctx = s.run //nolint:contextcheck // a source's own timeouts are too short for a mend
+		ctx = s.run
 	}
 	if own := s.r.State(); loss.Since.IsZero() && !own.CaughtUp.IsZero() {
 		reading, cancel := context.WithTimeout(ctx, timeout)

@@ -3,6 +3,7 @@ package receive_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -30,6 +32,28 @@ func failing(t *testing.T, o *outbox.Outbox) (_ *outbox.Outbox, down *atomic.Boo
 		t.Fatal(err)
 	}
 	return box, down
+}
+
+// A delayed message was created long before its publish. That must not bring in what came before the consumer.
+func TestLostCommitsBeginAfterTheConsumersStart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		time.Sleep(time.Hour)
+		joined := time.Now()
+		f := start(t, receive.Config{})
+		f.join()
+		f.store(step(t, "k", 1))
+		restore := f.backUp()
+		time.Sleep(3 * time.Minute)
+		delayed := step(t, "k", 2)
+		delayed.Attributes = slices.DeleteFunc(delayed.Attributes, func(a cloudevents.Attribute) bool { return a.Name == "time" })
+		delayed.Attributes = append(delayed.Attributes, cloudevents.Attribute{Name: "time", Value: joined.Add(-time.Hour).UTC().Format(time.RFC3339)})
+		f.store(delayed)
+		restore()
+		time.Sleep(time.Minute)
+		if got := f.losses(); len(got) != 1 || got[0].Since.Sub(joined).Abs() > time.Second {
+			t.Errorf("got %+v, want a loss since %v", got, joined)
+		}
+	})
 }
 
 func TestLostCommitsAreMended(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +21,7 @@ type database struct {
 	t         *trial
 	outbox    *outbox.Outbox
 	published []relay.Message
+	sentAt    []time.Time // of each published message
 }
 
 // database returns a new database, or skips the scenario.
@@ -66,11 +68,8 @@ func (d *database) startReceiver() (stop func()) {
 // produce publishes n more messages of each key.
 func (d *database) produce(n int) {
 	ms := d.t.messages(n*keys, keys)
-	for i := range ms {
-		// The times differ, so a span that begins too late misses a message.
-		ms[i].CreatedAt = ms[i].CreatedAt.Add(time.Duration(len(d.published)) * time.Hour)
-		d.published = append(d.published, ms[i])
-	}
+	d.published = append(d.published, ms...)
+	d.sentAt = append(d.sentAt, slices.Repeat([]time.Time{time.Now()}, len(ms))...)
 	d.t.publish(ms...)
 }
 

@@ -3,8 +3,6 @@ package sourcetest
 import (
 	"slices"
 	"time"
-
-	"github.com/outbox-suite/outbox/relay"
 )
 
 // These scenarios run the source under a real receiver.
@@ -58,7 +56,8 @@ func (d *database) sendAgain(since time.Time) {
 	if since.IsZero() {
 		d.t.Fatalf("a notice lacks the time span")
 	}
-	again := slices.DeleteFunc(slices.Clone(d.published), func(m relay.Message) bool { return m.CreatedAt.Before(since) })
+	first, _ := slices.BinarySearchFunc(d.sentAt, since, time.Time.Compare)
+	again := slices.Clone(d.published[first:])
 	for i := range again {
 		again[i].Replay++
 	}
