@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 	"github.com/outbox-suite/outbox/internal/operators/donelog"
+	"github.com/outbox-suite/outbox/internal/operators/selection"
 )
 
 // A Fate is what a consumer's tables show of a message. Of two that its rows and copies have, the higher counts.
@@ -219,7 +220,7 @@ func (f *Fates) stored(ctx context.Context, ids []uuid.UUID) (map[uuid.UUID]Fate
 		err = f.rows(ctx, table, ids, func(r *sqlrepair.Row) {
 			fates[r.ID] = max(fates[r.ID], f.fateOf(r, received[r.ID]))
 			if r.Recovered {
-				copies[r.RecoveryID()] = r.ID
+				copies[selection.RecoveryID(r)] = r.ID
 			}
 		})
 	}
