@@ -4,7 +4,7 @@
 // Four things could hide a message or misplace it, and each has its cure:
 //
 //   - A relay settles a message after it has published it. So [Open] waits for the settles that are due; see settles.go.
-//   - A clock that is set back gives later rows earlier times. So a span also has the rows with a higher pos than its first.
+//   - A clock that is set back gives later rows earlier times. So a span also has the rows that follow its beginning by pos.
 //   - That clock, a move and partitions disturb the order of times and of pos. So a key's order is that of seq, which they all keep.
 //   - A purge, or a relay without a retention, leaves the log short. [Log.Horizon] says since when it is whole.
 //

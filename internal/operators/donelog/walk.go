@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
@@ -24,21 +25,30 @@ func (l *Log) Walk(ctx context.Context, span Span, visit func([]Entry) error) er
 		first = min(first, e.Pos)
 		return true
 	}, visit)
-	if err != nil || span.Since == 0 || first == math.MaxInt64 {
+	if err != nil || span.Since == 0 {
 		return err
 	}
-	// Rows that came later have an earlier time if the clock was set back.
+	// Rows that came later have an earlier time if the clock was set back. It may have gone back before the span's first row.
+	var last Entry
 	before := Span{Until: span.Since}
-	err = l.read(ctx, func(ctx context.Context) error {
-		earliest, err := l.tables.EarliestAfter(ctx, first)
+	err = l.read(ctx, func(ctx context.Context) (err error) {
+		if last, err = l.tables.LastBefore(ctx, span.Since); err != nil || last.Pos == 0 {
+			return err
+		}
+		earliest, err := l.tables.EarliestAfter(ctx, min(first, last.Pos))
 		before.Since = earliest.V
 		return err
 	})
 	if err != nil || before.Since == 0 || before.Since >= span.Since {
 		return err
 	}
-	return l.walk(ctx, before, span, func(e *Entry) bool { return e.Pos > first }, visit)
+	return l.walk(ctx, before, span, func(e *Entry) bool {
+		return e.Pos > first || e.Pos > last.Pos && e.At < last.At-mixed.Microseconds()
+	}, visit)
 }
+
+// mixed is how far concurrent settles may mix the order of times and of pos.
+const mixed = time.Minute
 
 // walk visits the rows of a part of the span that keep accepts.
 func (l *Log) walk(ctx context.Context, part, span Span, keep func(*Entry) bool, visit func([]Entry) error) error {

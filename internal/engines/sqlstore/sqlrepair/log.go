@@ -66,6 +66,21 @@ func (t *Tables) entries(ctx context.Context, query string, args []any) (list []
 	return list, err
 }
 
+// LastBefore returns the first of the done rows that have the latest time before a given one. Its Pos is 0 if there is none.
+func (t *Tables) LastBefore(ctx context.Context, before int64) (Entry, error) {
+	var at sql.Null[int64]
+	b := t.binds()
+	query := "SELECT " + t.e.Micros("MAX(d.done_at)") + t.from(dialect.DoneTable) + " WHERE d.done_at < " + b.time(before)
+	if err := sqlstore.Row(ctx, t.db, t.e.Ordered, []any{&at}, t.e.Expand(query), b.args...); err != nil || !at.Valid {
+		return Entry{}, err
+	}
+	rows, err := t.Log(ctx, dialect.Cursor{DoneAt: at.V, Until: before}, 1)
+	if err != nil || len(rows) == 0 {
+		return Entry{}, err
+	}
+	return rows[0], nil
+}
+
 // EarliestAfter returns the earliest time of the done rows above pos, if there are any.
 func (t *Tables) EarliestAfter(ctx context.Context, pos int64) (at sql.Null[int64], err error) {
 	b := t.binds()
