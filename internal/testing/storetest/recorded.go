@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 )
 
-// RepairStatements is like [Fixture.MoveStatements] for the statements that list messages, tally keys and undo a discard.
+// RepairStatements is like [Fixture.MoveStatements] for the statements that list messages, read the log, tally keys and undo a discard.
 func (f *Fixture) RepairStatements(executed func() []string) string {
 	f.Helper()
 	delayed := Message("a", Key(0))
@@ -42,6 +42,7 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	rows(tables.ReadyOfKeys(ctx, []int64{1, 2}, lane, 0, 9, 9))
 	ready := rows(tables.Ready(ctx, dialect.Filter{}, lane, 0, 9))
 	f.OK(tables.Hold(ctx, lane, ready))
+	f.readLog(tables, all, [][16]byte{delayed.ID})
 	done := rows(tables.Done(ctx, dialect.Filter{States: []string{dialect.Discarded}}, all, 9))
 	restored, err := tables.Restore(ctx, lane, done)
 	f.OK(err)
@@ -85,6 +86,23 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	_, err = tables.Consumers(ctx, true)
 	f.OK(err)
 	return f.listing("repair", executed()[before:])
+}
+
+// readLog runs the statements of package donelog, and those that compare a consumer with the log.
+func (f *Fixture) readLog(tables *sqlrepair.Tables, all dialect.Cursor, ids [][16]byte) {
+	ctx := f.Context()
+	f.OK(second(tables.Log(ctx, all, 9)))
+	f.OK(second(tables.Log(ctx, dialect.Cursor{}, 9)))
+	f.OK(second(tables.LogOf(ctx, ids)))
+	f.OK(second(tables.LastBefore(ctx, all.Until)))
+	f.OK(second(tables.EarliestAfter(ctx, 1)))
+	f.OK(second(tables.Leases(ctx)))
+	f.OK(second(tables.Sizes(ctx, dialect.DoneTable, ids)))
+	f.OK(second(tables.Messages(ctx, dialect.DoneTable, ids)))
+	f.OK(second(tables.Messages(ctx, dialect.ReadyTable, ids)))
+	f.OK(second(tables.OldestRecord(ctx)))
+	f.OK(second(tables.HasProgress(ctx)))
+	f.OK(second(tables.Consumers(ctx, true)))
 }
 
 // readForEdit runs the shared statements of an edit.

@@ -136,6 +136,7 @@ var tests = []test{
 	{"RestOf", testRestOf},
 	{"KeyCostFlat", testKeyCostFlat},
 	{"ArchiveCost", testArchiveCost},
+	{"LogCost", testLogCost},
 	{"PartsCost", testPartsCost},
 	{"ManyKeysOfLane", testManyKeysOfLane},
 	{"Erase", testErase},
