@@ -43,8 +43,9 @@ type childWith struct {
 	stopAt point
 	// source replaces Target.Source for a child that connects through a proxy.
 	source string
-	// If move is set, the child runs a move instead of a relay. If produce is set, it is a producer.
+	// If move or catchUp is set, the child runs that instead of a relay. If produce is set, it is a producer.
 	move    *moveAttempt
+	catchUp *catchUpAttempt
 	produce *production
 	config  func(c *relay.Config)
 }
@@ -57,7 +58,7 @@ func (t *trial) spawn(with childWith) *childProcess {
 	name := t.nextName()
 	spec := childSpec{
 		Source: cmp.Or(with.source, t.target.Source), Tables: t.tables, Config: quick(name),
-		StopAt: with.stopAt, Produce: with.produce, Move: with.move,
+		StopAt: with.stopAt, Produce: with.produce, Move: with.move, CatchUp: with.catchUp,
 	}
 	if with.config != nil {
 		with.config(&spec.Config)
@@ -69,7 +70,7 @@ func (t *trial) spawn(with childWith) *childProcess {
 	ctx, end := context.WithCancel(context.WithoutCancel(t.ctx))
 	c := &childProcess{
 		t: t, name: name, ctx: ctx, gone: make(chan struct{}), events: make(map[string]int),
-		expires: with.produce == nil && with.move == nil && spec.Config.Lease > leaseTime,
+		expires: with.produce == nil && with.move == nil && with.catchUp == nil && spec.Config.Lease > leaseTime,
 		proxied: with.source != "",
 	}
 	t.onStop(end)

@@ -77,6 +77,9 @@ func childMain(stdin io.Reader, stdout io.Writer, reopen Reopen) error {
 	if spec.Move != nil {
 		return moveAndWait(stdin, json.NewEncoder(stdout), d, db, spec, reopen)
 	}
+	if spec.CatchUp != nil {
+		return catchUpAndWait(stdin, json.NewEncoder(stdout), d, db, spec)
+	}
 	if spec.Produce != nil {
 		return produceAndDie(json.NewEncoder(stdout), d, db, spec)
 	}

@@ -22,6 +22,8 @@ const (
 	inSettle point = "in settle"
 	// atSettled is after a settle.
 	atSettled point = "settled"
+	// inCatchUp is in a catch-up's transaction, before its commit.
+	inCatchUp point = "in catch-up"
 )
 
 // childSpec is the first line sent to a child process.
@@ -34,6 +36,8 @@ type childSpec struct {
 	Produce *production `json:",omitempty"`
 	// Move makes it a mover.
 	Move *moveAttempt `json:",omitempty"`
+	// CatchUp makes it run a catch-up.
+	CatchUp *catchUpAttempt `json:",omitempty"`
 }
 
 // production is a transaction that a child writes before it kills itself, just before

@@ -145,8 +145,8 @@ type stopFunc func()
 
 func (f stopFunc) stop() { f() }
 
-// background calls run until the scenario stops its relays.
-func (t *trial) background(what string, run func(context.Context) error) {
+// background calls run until stop is called, or the scenario stops its relays.
+func (t *trial) background(what string, run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.ctx))
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -154,12 +154,14 @@ func (t *trial) background(what string, run func(context.Context) error) {
 			t.error("%s ended with an error: %v", what, err)
 		}
 	})
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.relays = append(t.relays, stopFunc(func() {
+	stop = func() {
 		cancel()
 		running.Wait()
-	}))
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.relays = append(t.relays, stopFunc(stop))
+	return stop
 }
 
 // receiver returns a receiver that stores in the scenario's outbox, with only the privileges that it needs.

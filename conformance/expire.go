@@ -24,6 +24,18 @@ func (t *trial) expire(box *outbox.Outbox, owner string) (stop func()) {
 	return t.repeat(func() { expireOnce(t.ctx, box, owner) })
 }
 
+// expireIdle is like expire for the scenario's outbox, and includes the lanes without work.
+func (t *trial) expireIdle(owner string) {
+	t.repeat(func() {
+		lanes, _ := t.store().ViewLanes(t.ctx, t.db)
+		for _, l := range lanes {
+			if l.Owner == owner && l.Left > 0 {
+				_, _ = t.store().Extend(t.ctx, t.db, dialect.Lease{Lane: l.Lane, Owner: owner, Epoch: l.Epoch}, time.Microsecond)
+			}
+		}
+	})
+}
+
 // repeat keeps calling f until stop is called or the scenario ends. It lets a call finish, because a canceled
 // statement could take effect later.
 func (t *trial) repeat(f func()) (stop func()) {

@@ -69,6 +69,7 @@ var guarantees = []guarantee{
 		"Cancel", "Control", "Expiry", "Operator/FindsAndErasesAKey", "Operator/LargeRepairsAreExact",
 		"Operator/RepairsMatchAModel", "Pace", "Pause",
 	}},
+	{"12. Recovery", []string{"CatchUp", "Log", "Verify"}},
 	{"Through routines", []string{"Routine"}},
 	{"Across a move", []string{"Move"}},
 	{"Under all faults at once", []string{"Soak"}},

@@ -3,7 +3,6 @@ package conformance
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -182,24 +181,10 @@ var partitionsLoseNothing = Scenario{
 		t.awaitPublished()
 		stop := t.keepProducing(10, 5)
 		t.await("producers and relays to be at work", func() bool { return t.broker.count() > 250 })
-		// A lock timeout is classified as a conflict, so retry it.
-		partition := func() (did bool, err error) {
-			t.await("the locks that partitioning needs", func() bool {
-				// An interrupted conversion may leave a table that nothing drops.
-				did, err = t.box.PartitionDone(context.WithoutCancel(t.ctx))
-				return err == nil || t.target.Dialect.Classify(err) != dialect.Conflict
-			})
-			if errors.Is(err, errors.ErrUnsupported) {
-				o, _ := t.target.offer(Partitions)
-				o.why, o.lacks = err.Error(), Partitions
-				t.skip(o)
-			}
-			return did, err
-		}
-		if did, err := partition(); err != nil || !did {
+		if did, err := t.partition(); err != nil || !did {
 			t.fail("PartitionDone returned %v, %v; want true", did, err)
 		}
-		if did, err := partition(); err != nil || did {
+		if did, err := t.partition(); err != nil || did {
 			t.error("a second PartitionDone returned %v, %v; want false", did, err)
 		}
 		together(3, func(int) {

@@ -40,10 +40,11 @@ func EachServer(t *testing.T, engine string, test func(*testing.T, *containers.S
 	}
 }
 
-// Conformance runs the conformance suite on a server. Only the long run includes [gate.Decisions].
+// Conformance runs the conformance suite on a server. Only the long run includes [gate.Decisions] and [gate.Waits].
 func Conformance(t *testing.T, target conformance.Target) {
 	t.Helper()
 	level.LongScenarios(t, "tests only the relay's decisions, and the gate runs it on SQLite", gate.Decisions...)
+	level.LongScenarios(t, "waits for a timer, and the gate runs it on SQLite", gate.Waits...)
 	conformance.Run(t, target)
 }
 

@@ -16,6 +16,7 @@ var (
 	logic = []string{
 		"Consumer", "Pace", "Pause", "Relay", "Soak",
 		"Expiry/ConsumerHonorsIt", "Expiry/RacesRetries", "Inbox/ForgetsNothingTooSoon", "Purge/OneRelayOfMany",
+		"CatchUp/AwaitsABusyReceiver", "CatchUp/ConsumerMendsALoss", "Verify/OnItsWayIsNotMissing",
 	}
 	// statements holds the exceptions from logic: they depend on SQL, so every variant runs them.
 	statements = []string{

@@ -26,6 +26,9 @@ var Decisions = []string{
 	"Relay/SickRelayGivesUpItsLanes", "Relay/SlowPublishDelaysOnlyItsKey", "Relay/SlowTopicDelaysOnlyItself",
 }
 
+// Waits lists the scenarios that wait for a timer of several seconds, with statements that other scenarios also send.
+var Waits = []string{"CatchUp/AwaitsABusyReceiver"}
+
 // An exception names scenarios and areas that run on fewer engines.
 type exception struct {
 	what      string
@@ -35,10 +38,11 @@ type exception struct {
 
 var exceptions = []exception{
 	{"the relay's decisions", Decisions, []string{"SQLite"}},
+	{"waits for a timer", Waits, []string{"SQLite"}},
 	{"need a server", []string{
-		"Routine", "Zone", "Consumer/LostMachineFreesItsLocks", "Purge/PartitionsLoseNothing", "Relay/ConnectionLost",
-		"Relay/HalfOpenConnection", "Relay/ReadOnlySessionsAreReplaced", "Relay/ServerCrash", "Relay/ServerRestart",
-		"Relay/SilentConnection", "Relay/SlowConnection",
+		"Routine", "Zone", "Consumer/LostMachineFreesItsLocks", "Log/OutlastsPartitioning", "Purge/PartitionsLoseNothing",
+		"Relay/ConnectionLost", "Relay/HalfOpenConnection", "Relay/ReadOnlySessionsAreReplaced", "Relay/ServerCrash",
+		"Relay/ServerRestart", "Relay/SilentConnection", "Relay/SlowConnection",
 	}, []string{"PostgreSQL", "MySQL", "MariaDB"}},
 	{"needs a dump tool, which the backups' tests use on the servers", []string{"Restore"}, []string{"SQLite"}},
 	{"needs two databases, and has tests of its own", []string{"Move"}, nil},

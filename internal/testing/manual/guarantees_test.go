@@ -15,7 +15,7 @@ func TestScenariosExist(t *testing.T) {
 		exists[s.Name] = true
 	}
 	named := map[string]bool{}
-	for _, m := range regexp.MustCompile("`([A-Z][a-z]+/[A-Z][A-Za-z]+)`").FindAllStringSubmatch(document(t, "reference/scenarios.md"), -1) {
+	for _, m := range regexp.MustCompile("`([A-Z][A-Za-z]+/[A-Z][A-Za-z]+)`").FindAllStringSubmatch(document(t, "reference/scenarios.md"), -1) {
 		if named[m[1]] = true; !exists[m[1]] {
 			t.Errorf("scenarios.md names %s, which the suite does not have", m[1])
 		}
