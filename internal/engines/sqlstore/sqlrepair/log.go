@@ -66,22 +66,20 @@ func (t *Tables) entries(ctx context.Context, query string, args []any) (list []
 	return list, err
 }
 
-// LastBefore returns the first of the done rows that have the latest time before a given one. Its Pos is 0 if there is none.
+// LastBefore returns the last done row before a time. Its Pos is 0 if there is none.
 func (t *Tables) LastBefore(ctx context.Context, before int64) (Entry, error) {
-	var at sql.Null[int64]
-	b := t.binds()
-	query := "SELECT " + t.e.Micros("MAX(d.done_at)") + t.from(dialect.DoneTable) + " WHERE d.done_at < " + b.time(before)
-	if err := sqlstore.Row(ctx, t.db, t.e.Ordered, []any{&at}, t.e.Expand(query), b.args...); err != nil || !at.Valid {
-		return Entry{}, err
-	}
-	rows, err := t.Log(ctx, dialect.Cursor{DoneAt: at.V, Until: before}, 1)
+	ordered, b := *t, t.binds() // without the hints, which may ask for the ascending order
+	ordered.e.Read = t.e.Ordered
+	rest := t.from(dialect.DoneTable) + " WHERE d.done_at < " + b.time(before) + " ORDER BY d.done_at DESC, d.pos DESC"
+	rows, err := ordered.entries(ctx, t.e.Expand(t.limited(t.entryColumns()+rest, 1)), b.args)
 	if err != nil || len(rows) == 0 {
 		return Entry{}, err
 	}
 	return rows[0], nil
 }
 
-// EarliestAfter returns the earliest time of the done rows above pos, if there are any.
+// EarliestAfter returns the earliest time of the done rows above pos, if there are any. Without an index on pos, it reads
+// the index entries of all earlier rows.
 func (t *Tables) EarliestAfter(ctx context.Context, pos int64) (at sql.Null[int64], err error) {
 	b := t.binds()
 	query := "SELECT " + t.e.Micros("MIN(d.done_at)") + t.from(dialect.DoneTable) + " WHERE d.pos > " + b.value(pos)
@@ -91,7 +89,11 @@ func (t *Tables) EarliestAfter(ctx context.Context, pos int64) (at sql.Null[int6
 
 // OldestRecord returns the time of the inbox's oldest record, if it has any.
 func (t *Tables) OldestRecord(ctx context.Context) (at sql.Null[int64], err error) {
-	err = sqlstore.Row(ctx, t.db, t.e.Read, []any{&at}, t.e.Expand("SELECT "+t.e.Micros("MIN(recorded_at)")+" FROM {inbox}"))
+	query := t.limited(t.e.Micros("i.recorded_at")+" FROM {inbox} i ORDER BY i.recorded_at", 1)
+	times, err := sqlstore.List(ctx, t.db, t.e.Ordered, sqlstore.One[int64], t.e.Expand(query))
+	if len(times) > 0 {
+		at.V, at.Valid = times[0], true
+	}
 	return at, err
 }
 
