@@ -40,11 +40,11 @@ func EachServer(t *testing.T, engine string, test func(*testing.T, *containers.S
 	}
 }
 
-// Conformance runs the conformance suite on a server. Only the long run includes [gate.Decisions] and [gate.Waits].
+// Conformance runs the conformance suite on a server. Only the long run includes [gate.Decisions] and [gate.Receivers].
 func Conformance(t *testing.T, target conformance.Target) {
 	t.Helper()
 	level.LongScenarios(t, "tests only the relay's decisions, and the gate runs it on SQLite", gate.Decisions...)
-	level.LongScenarios(t, "waits for a timer, and the gate runs it on SQLite", gate.Waits...)
+	level.LongScenarios(t, "tests only the receivers' decisions, and the gate runs it on SQLite", gate.Receivers...)
 	conformance.Run(t, target)
 }
 

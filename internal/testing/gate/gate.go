@@ -26,8 +26,8 @@ var Decisions = []string{
 	"Relay/SickRelayGivesUpItsLanes", "Relay/SlowPublishDelaysOnlyItsKey", "Relay/SlowTopicDelaysOnlyItself",
 }
 
-// Waits lists the scenarios that wait for a timer of several seconds, with statements that other scenarios also send.
-var Waits = []string{"CatchUp/AwaitsABusyReceiver"}
+// Receivers is like Decisions for what a consumer's receivers decide during a recovery, and what their reports prove.
+var Receivers = []string{"CatchUp/AwaitsABusyReceiver", "CatchUp/ConsumerMendsALoss", "Verify/OnItsWayIsNotMissing"}
 
 // An exception names scenarios and areas that run on fewer engines.
 type exception struct {
@@ -38,7 +38,7 @@ type exception struct {
 
 var exceptions = []exception{
 	{"the relay's decisions", Decisions, []string{"SQLite"}},
-	{"waits for a timer", Waits, []string{"SQLite"}},
+	{"the receivers' decisions", Receivers, []string{"SQLite"}},
 	{"need a server", []string{
 		"Routine", "Zone", "Consumer/LostMachineFreesItsLocks", "Log/OutlastsPartitioning", "Purge/PartitionsLoseNothing",
 		"Relay/ConnectionLost", "Relay/HalfOpenConnection", "Relay/ReadOnlySessionsAreReplaced", "Relay/ServerCrash",
