@@ -80,6 +80,58 @@ INNER LOOP JOIN [shop].[outbox_parked] AS p WITH (FORCESEEK, INDEX (1))
    ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = n.lane
 
 -- repair --
+SELECT TOP (9) d.id, d.lane, d.replay, d.seq, d.revision, d.topic, d.type, d.[key], d.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at), d.pos, d.outcome FROM [shop].[outbox_done] AS d WITH (INDEX (1)) WHERE done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at < CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND (done_at > CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) OR pos > @p4) ORDER BY d.done_at, d.pos
+
+-- repair --
+SELECT TOP (9) d.id, d.lane, d.replay, d.seq, d.revision, d.topic, d.type, d.[key], d.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at), d.pos, d.outcome FROM [shop].[outbox_done] AS d WITH (INDEX (1)) WHERE done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND (done_at > CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) OR pos > @p3) ORDER BY d.done_at, d.pos
+
+-- repair --
+SELECT d.id, d.lane, d.replay, d.seq, d.revision, d.topic, d.type, d.[key], d.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at), d.pos, d.outcome FROM [shop].[outbox_done] AS d WHERE 1 = 1
+      AND d.id IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(@p1) WITH (id varchar(32) '$.i') AS i)
+      AND headers <> 0x657261736564
+
+-- repair --
+SELECT TOP (1) d.id, d.lane, d.replay, d.seq, d.revision, d.topic, d.type, d.[key], d.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at), d.pos, d.outcome FROM [shop].[outbox_done] AS d WHERE d.done_at < CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) ORDER BY d.done_at DESC, d.pos DESC
+
+-- repair --
+SELECT DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), MIN(d.done_at)) FROM [shop].[outbox_done] AS d WHERE d.pos > @p1
+
+-- repair --
+SELECT l.lane, l.owner, l.epoch, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), l.lease_until), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CAST(SYSUTCDATETIME() AS datetime2(6))) FROM [shop].[outbox_lane] l
+
+-- repair --
+SELECT d.id, DATALENGTH(d.headers), DATALENGTH(d.payload) FROM [shop].[outbox_done] AS d WHERE 1 = 1
+      AND d.id IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(@p1) WITH (id varchar(32) '$.i') AS i)
+      AND headers <> 0x657261736564
+
+-- repair --
+SELECT d.id, d.lane, d.pos, d.seq, d.replay, d.revision, d.attempts, d.outcome, d.reason, d.topic, d.type, d.[key], d.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.created_at), NULL, d.content_type, d.headers, CASE WHEN d.payload IS NULL THEN 0 ELSE 1 END, d.payload FROM [shop].[outbox_done] AS d WHERE 1 = 1
+      AND d.id IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(@p1) WITH (id varchar(32) '$.i') AS i)
+      AND headers <> 0x657261736564
+
+-- repair --
+SELECT r.id, r.lane, 0, r.seq, r.replay, r.revision, 0, 'ready', NULL, r.topic, r.type, r.[key], r.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), r.created_at), NULL, r.content_type, r.headers, CASE WHEN r.payload IS NULL THEN 0 ELSE 1 END, r.payload FROM [shop].[outbox] AS r WITH (READPAST, ROWLOCK, READCOMMITTEDLOCK) WHERE 1 = 1
+      AND r.id IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(@p1) WITH (id varchar(32) '$.i') AS i)
+
+-- repair --
+SELECT TOP (1) DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), i.recorded_at) FROM [shop].[outbox_inbox] i ORDER BY i.recorded_at
+
+-- repair --
+SELECT TOP (1) key_hash FROM [shop].[outbox_progress]
+
+-- repair --
+SELECT TOP (1) c.consumer FROM [shop].[outbox_inbox] c ORDER BY c.consumer
+
+-- repair --
+SELECT TOP (1) c.consumer FROM [shop].[outbox_inbox] c ORDER BY c.consumer DESC
+
+-- repair --
+SELECT TOP (1) c.consumer FROM [shop].[outbox_progress] c ORDER BY c.consumer
+
+-- repair --
+SELECT TOP (1) c.consumer FROM [shop].[outbox_progress] c ORDER BY c.consumer DESC
+
+-- repair --
 SELECT TOP (9) d.id, d.lane, d.replay, d.seq, d.revision, d.topic, d.type, d.[key], d.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.created_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CAST(SYSUTCDATETIME() AS datetime2(6))), d.pos, d.attempts, d.reason, d.outcome FROM [shop].[outbox_done] AS d WITH (INDEX (1)) WHERE 1 = 1
       AND headers <> 0x657261736564 AND done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at < CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND (done_at > CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) OR pos > @p4) ORDER BY d.done_at, d.pos
 
@@ -219,15 +271,3 @@ SELECT TOP (9) p.id, p.lane, p.replay, p.seq, p.revision, p.topic, p.type, p.[ke
 -- repair --
 SELECT TOP (9) d.id, d.lane, d.replay, d.seq, d.revision, d.topic, d.type, d.[key], d.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.created_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CAST(SYSUTCDATETIME() AS datetime2(6))), d.pos, d.attempts, d.reason, d.outcome, d.headers FROM [shop].[outbox_done] AS d WITH (INDEX (1)) WHERE 1 = 1
       AND headers <> 0x657261736564 AND done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at < CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND (done_at > CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) OR pos > @p4) ORDER BY d.done_at, d.pos
-
--- repair --
-SELECT TOP (1) c.consumer FROM [shop].[outbox_inbox] c ORDER BY c.consumer
-
--- repair --
-SELECT TOP (1) c.consumer FROM [shop].[outbox_inbox] c ORDER BY c.consumer DESC
-
--- repair --
-SELECT TOP (1) c.consumer FROM [shop].[outbox_progress] c ORDER BY c.consumer
-
--- repair --
-SELECT TOP (1) c.consumer FROM [shop].[outbox_progress] c ORDER BY c.consumer DESC

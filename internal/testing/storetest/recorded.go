@@ -83,8 +83,6 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	rows(checking.Parked(ctx, dialect.Filter{}, 0, 9))
 	rows(checking.Parked(ctx, dialect.Filter{}, 1, 9))
 	rows(checking.Done(ctx, dialect.Filter{}, all, 9))
-	_, err = tables.Consumers(ctx, true)
-	f.OK(err)
 	return f.listing("repair", executed()[before:])
 }
 
