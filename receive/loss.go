@@ -58,9 +58,7 @@ func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error)
 func (r *Receiver) noticeOf(loss Loss) statusreport.Loss {
 	notice := statusreport.Loss{
 		ID: loss.uuid(), Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), At: time.Now(), Reason: fitValue(text.Clip(loss.Reason, 600)),
-		LossFacts: statusreport.LossFacts{
-			Messages: loss.Messages, Since: loss.Since.UTC().Truncate(time.Millisecond), MaybeEarlier: loss.maybeEarlier, Outgoing: loss.outgoing,
-		},
+		Messages: loss.Messages, Since: loss.Since.UTC().Truncate(time.Millisecond), MaybeEarlier: loss.maybeEarlier, Outgoing: loss.outgoing,
 	}
 	if loss.Messages > 0 {
 		notice.Reason = fmt.Sprintf("%d lost: %s", loss.Messages, notice.Reason)
@@ -90,10 +88,10 @@ func (r *Receiver) storeNotice(ctx context.Context, notice *statusreport.Loss) (
 	if err != nil {
 		return false, err
 	}
-	stored, err := r.writeWithRetry(ctx, []message{{Message: outbox.Message{
+	stored, err := r.writeWithRetry(ctx, []message{{
 		ID: notice.ID, Topic: notice.Topic, Type: frozen.LostType,
 		Payload: payload, Headers: map[string]string{frozen.ReasonHeader: notice.Reason}, Delay: frozen.LossDelay,
-	}}}, position.Write{})
+	}}, position.Write{})
 	return len(stored) > 0, err
 }
 

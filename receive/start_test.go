@@ -80,7 +80,7 @@ func TestNewConsumerOfAQueueNamesTheReplay(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		err = r.Run(ctx, struct{ receive.Source }{rewinding{began: func(time.Time) { stop() }}})
 		stop()
-		if err != nil || strings.Contains(log.String(), "outbox replay") != isNew {
+		if err != nil || strings.Contains(log.String(), "outbox catch-up") != isNew {
 			t.Errorf("new: %t: got the error %v; the log is:\n%s", isNew, err, &log)
 		}
 	}

@@ -109,8 +109,8 @@ func (r *reader) reportVanished(ctx context.Context, lost receive.Loss, earlier 
 		last = slices.MaxFunc(earlier, byMove)
 	}
 	lost.Since = r.since(last.at)
-	// An interest stream keeps nothing until then, so a mend would miss the messages that come while it runs.
-	lost.Lasting = lost.Lasting || r.settings == nil || r.retains(jetstream.InterestPolicy)
+	// An interest stream keeps nothing until then, so a mend misses the messages that come while it runs.
+	lost.MayLast = r.settings == nil || r.retains(jetstream.InterestPolicy)
 	return r.memory.Lost(ctx, lost)
 }
 

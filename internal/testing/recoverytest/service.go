@@ -107,7 +107,7 @@ func (v *service) pause() (resume func()) {
 func (v *service) steps() steps {
 	rows, err := v.outbox.DB().QueryContext(v.shop.t.Context(), "SELECT name, step FROM effects ORDER BY id")
 	v.shop.must(err)
-	defer rows.Close()
+	defer func() { _ = rows.Close() }()
 	handled := make(steps)
 	for rows.Next() {
 		var key string
@@ -125,6 +125,8 @@ func (v *service) hasNewest(keys ...string) bool {
 }
 
 // awaitSteps waits until the service has handled exactly these steps. It fails at the first one that differs.
+//
+//nolint:contextcheck // the reads use the context of the test
 func (v *service) awaitSteps(want steps) {
 	t := v.shop.t
 	t.Helper()
