@@ -1,26 +1,29 @@
 package frozen
 
 import (
-	"crypto/sha1" //nolint:gosec // it only spreads ids
-
-	"github.com/google/uuid"
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
 )
 
-// repeatVersion tells a catch-up's copies from those of a replay, whose ids have version 5. Both have [ReplayOfHeader].
+// repeatVersion is the UUID version that tells a catch-up's copies from those of a replay, which have 5. Both have [ReplayOfHeader].
 const repeatVersion = 8
 
 // RepeatID returns the id under which a catch-up stores a message again, behind a missing one of its key.
-func RepeatID(id, missing uuid.UUID) uuid.UUID {
-	return uuid.NewHash(sha1.New(), id, append([]byte("behind "), missing[:]...), repeatVersion) //nolint:gosec // as above
+func RepeatID(id, missing [16]byte) [16]byte {
+	sum := sha256.Sum256(append(id[:], missing[:]...))
+	sum[6], sum[8] = sum[6]&0x0f|repeatVersion<<4, sum[8]&0x3f|0x80 // the version and the variant
+	return [16]byte(sum[:16])
 }
 
 // OriginalOf returns the id of the message that a replay has copied to this one, if any. A catch-up's copy counts as a
 // message of its own, because it alone has its true place in the key.
-func OriginalOf(id uuid.UUID, headers map[string]string) (original uuid.UUID, ok bool) {
+func OriginalOf(id [16]byte, headers map[string]string) (original [16]byte, ok bool) {
 	text := headers[ReplayOfHeader]
-	if text == "" || id.Version() == repeatVersion {
-		return uuid.Nil, false
+	if text == "" || id[6]>>4 == repeatVersion {
+		return original, false
 	}
-	original, _ = uuid.Parse(text) // a producer may set the header too
+	decoded, _ := hex.DecodeString(strings.ReplaceAll(text, "-", "")) // a producer may set the header to anything
+	copy(original[:], decoded)
 	return original, true
 }

@@ -25,6 +25,7 @@ var changes = []change{
 	{"/grants$", "^a relay to nowhere", "A relay with another destination is [refused]"},
 	{"/grants$", "^parked .*(--limit 1 --limit|--prefix billing --prefix)", "A flag that takes one value refuses a second, different one."},
 	{"/manual's_commands$", "^health( --prefix billing)?$", "A dead letter fails `outbox health`"},
+	{"/manual's_commands$", "^replay --prefix billing .*--new-ids$", "`replay --new-ids` refuses a filter that leaves out a key's newer messages"},
 	{"/webhooks$", "a lasting 429 ends the job", "A webhook's 429 never costs an attempt"},
 	{"/webhooks$", "a lasting 429 leaves dead letters", "A webhook's 429 never costs an attempt"},
 	{"/webhooks$", "a host without quota gets few requests", "If a host has one quota for all its URLs"},
