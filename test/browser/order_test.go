@@ -100,12 +100,12 @@ func testDoubleClick(t *testing.T, box *outbox.Outbox) {
 		result := "Done: " + step.past + " 1,100 messages"
 		b.ask(step.path)
 		// The second click ends the first one's request.
-		b.do(chromedp.Evaluate("(b => { b.click(); setTimeout(() => b.click(), 20) })(document.querySelector('form.act button'))", nil))
+		b.do(chromedp.Evaluate[chromedp.Void]("(b => { b.click(); setTimeout(() => b.click(), 20) })(document.querySelector('form.act button'))"))
 		b.reads(result)
 		b.do(chromedp.Reload())
 		b.reads(result)
 		b.press("Audit")
-		b.do(chromedp.Evaluate("history.back()", nil))
+		b.do(chromedp.Evaluate[chromedp.Void]("history.back()"))
 		b.reads(result)
 		if a, s := audited(t, box, i+1), stats(t, box); a.Changed != letters || a.Failure != "" || s.Dead != 0 || s.Ready != step.ready {
 			t.Errorf("after %s, the audit has %+v and the outbox %+v", step.path, a, s)

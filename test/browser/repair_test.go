@@ -23,7 +23,7 @@ import (
 func (b *browser) press(text string) {
 	b.Helper()
 	b.tabTo(text)
-	b.do(chromedp.Evaluate("window.left = true", nil), chromedp.KeyEvent(kb.Enter))
+	b.do(chromedp.Evaluate[chromedp.Void]("window.left = true"), chromedp.KeyEvent(kb.Enter))
 	b.await("!window.left")
 }
 
@@ -55,7 +55,7 @@ func TestBrowserEdit(t *testing.T) {
 		b.press("Edit and retry")
 		b.await("document.activeElement.id == 'payload'")
 		b.checkAccessible("the form")
-		b.do(chromedp.Evaluate("document.activeElement.setSelectionRange(999, 999)", nil), chromedp.KeyEvent("x"+kb.Enter+"y"))
+		b.do(chromedp.Evaluate[chromedp.Void]("document.activeElement.setSelectionRange(999, 999)"), chromedp.KeyEvent("x"+kb.Enter+"y"))
 		b.press("Review")
 		b.confirm("Edit and retry 1 message")
 		b.checkAccessible("the result")

@@ -43,7 +43,7 @@ func TestBrowserText(t *testing.T) {
 	b.reads("The age cannot be read")
 	b.expectStatus(400)
 	b.checkAccessible("the error")
-	b.do(chromedp.Evaluate("document.querySelector('[name=older]').value = ''", nil))
+	b.do(chromedp.Evaluate[chromedp.Void]("document.querySelector('[name=older]').value = ''"))
 	b.press("Search")
 	if got := js[string](b, "document.querySelector('[name=enqueued-since]').value"); got != at || !js[bool](b, "document.title.startsWith('Parked')") {
 		t.Errorf("the corrected search has the time %q, want a list since %q", got, at)
