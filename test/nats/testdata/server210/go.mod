@@ -1,6 +1,6 @@
 module server210
 
-go 1.26.0
+go 1.27.0
 
 // The tests need a fault of 2.10. Do not upgrade.
 require github.com/nats-io/nats-server/v2 v2.10.27
