@@ -1,5 +1,5 @@
 # Prepares a Debian 12 machine for .ci/run and .ci/long, and cleans up after them. The machine
-# needs Go and micromamba. Whatever a run starts ends with it; images and Go's caches stay.
+# needs Go, micromamba, and what check_languages names. Whatever a run starts ends with it; images and Go's caches stay.
 
 command -v go >/dev/null || PATH=$PATH:/usr/local/go/bin
 export GOTOOLCHAIN=local
@@ -8,7 +8,6 @@ export GOGC=300 # trades memory for time, in the compiler and in tests
 debian_packages=(
 	ca-certificates # for Go's downloads
 	debootstrap     # for the images
-	openjdk-17-jdk-headless maven # for Kafka and Artemis
 	docker.io       # for testcontainers
 	iptables        # for Docker's networks
 	gcc libc6-dev   # for -race
@@ -19,8 +18,6 @@ debian_packages=(
 	mariadb-client  # for the backups' tests
 	postgresql-15
 	prometheus      # for promtool, which tests the alerts
-	python3-{cryptography,flask,psycopg,psycopg2,pymysql,sqlalchemy} # for examples/python
-	python3-pip     # for moto
 	redis-server    # for its publisher's tests, which start their own
 	sqlite3         # for the backups' tests
 	systemd         # for systemd-analyze
@@ -116,11 +113,34 @@ check_leftovers() {
 	left=$(orphans) && [[ -z $left ]] || { echo "FAILED: the tests left containers behind: $left"; return 1; }
 }
 
+# at_least NAME VERSION COMMAND...: fails unless the first version that the command prints is that one or a later one.
+at_least() {
+	local found
+	if found=$("${@:3}" 2>/dev/null) && [[ $found =~ [0-9]+(\.[0-9]+)* ]]; then
+		found=${BASH_REMATCH[0]}
+		printf '%s\n' "$2" "$found" | sort --version-sort --check=quiet && return
+		echo "FAILED: \`${*:3}\` says $found: install $1 $2 or newer, and put it first in PATH"
+	else
+		echo "FAILED: \`${*:3}\` does not run: install $1 $2 or newer, and put it first in PATH"
+	fi
+	return 1
+}
+
+# check_languages: names each language that is missing or too old. Debian's own are all too old.
+check_languages() {
+	local status=0
+	at_least Python "$(<.python-version)" python3 -c 'import pip, sys; print(sys.version)' || status=1
+	at_least Java 25 java --version || status=1
+	at_least JDK 25 javac --version || status=1
+	at_least Maven 3.10 mvn --batch-mode --version || status=1
+	at_least Node.js 26 node --version || status=1
+	return "$status"
+}
+
 # prepare: installs the packages, starts Docker, and sets up the tests' environment.
 prepare() {
 	say "packages"
-	# Some machines have Node.js from elsewhere, beside which Debian's npm cannot be installed.
-	command -v npm >/dev/null || debian_packages+=(nodejs npm)
+	check_languages
 	install_packages "${debian_packages[@]}"
 	go version
 	start_docker

@@ -10,7 +10,7 @@ get_jars() {
 		[[ ! -d $1 ]] || exit 0
 		rm -rf "$1.part"
 		mvn --batch-mode --quiet --file "$2" "${@:3}" -DincludeScope=runtime \
-			-DoutputDirectory="$1.part" org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies >&2
+			-DoutputDirectory="$1.part" org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies >&2
 		mv "$1.part" "$1"
 	) 9>"$1.lock"
 }

@@ -1,4 +1,4 @@
-# Gets pinned Python packages, for the scripts that run moto, Confluent's client and the check of T-SQL.
+# Gets pinned Python packages, for the tests, and for the scripts that run moto, Confluent's client and the check of T-SQL.
 
 # packages_of DIR: prints the cache's folder for the packages of DIR/requirements.txt.
 packages_of() {

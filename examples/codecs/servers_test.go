@@ -88,7 +88,7 @@ func confluent(t *testing.T, input []byte, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
 	defer cancel()
-	python := exec.CommandContext(ctx, "python3", "-c", "import pip, sys; assert sys.version_info >= (3, 11)")
+	python := exec.CommandContext(ctx, "python3", "-c", "import pip, sys; assert sys.version_info >= (3, 15)")
 	if err := python.Run(); err != nil {
 		need.Missing(t, "python", err)
 	}

@@ -3,7 +3,7 @@
 // Package clients tests against other people's libraries and tools: Kafka's Java client, the CloudEvents SDKs,
 // Standard Webhooks, Alembic, Flyway, Liquibase and sqlc.
 //
-// The tests need OUTBOX_LONG=1, a JDK with Maven, and Python 3.11 with pip. They download the versions
+// The tests need OUTBOX_LONG=1, a JDK 25, Maven 3.10, and Python 3.15 with pip. They download the versions
 // that they pin into the user's cache.
 package clients
 
@@ -20,9 +20,9 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/internal/testing/level"
-	"github.com/outbox-suite/outbox/internal/testing/need"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/test/internal/javatest"
+	"github.com/outbox-suite/outbox/test/internal/pythontest"
 )
 
 // scratch is the folder for what the tests build.
@@ -55,9 +55,7 @@ func java(t *testing.T, class string) program {
 }
 
 var classPath = sync.OnceValues(func() (string, error) {
-	const pom = "testdata/java/pom.xml"
-	jars, err := download(pom, "-DoutputDirectory=", "mvn", "--batch-mode", "--quiet", "--file", pom,
-		"org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies")
+	jars, err := download("testdata/java/pom.xml")
 	if err != nil {
 		return "", err
 	}
@@ -71,22 +69,15 @@ var classPath = sync.OnceValues(func() (string, error) {
 func python(t *testing.T, script string) program {
 	t.Helper()
 	level.Long(t, "installs Python packages")
-	var p program
-	if _, err := p.Run(t.Context(), "python3", "-c", "import pip, sys; assert sys.version_info >= (3, 11)"); err != nil {
-		need.Missing(t, "python", err)
+	return program{
+		Env:  []string{"PYTHONPATH=" + pythontest.Packages(t, "testdata/python")},
+		line: []string{"python3", "-S", "testdata/python/" + script}, // -S hides the machine's own packages
 	}
-	const pins = "testdata/python/requirements.txt"
-	packages, err := download(pins, "--target=", "python3", "-m", "pip", "install", "--quiet", "--no-deps", "--requirement", pins)
-	check(t, err)
-	p.line = []string{"python3", "-S", "testdata/python/" + script} // -S hides the machine's own packages
-	p.Env = []string{"PYTHONPATH=" + packages}
-	return p
 }
 
-// download runs a command that gets the packages of a list, unless the cache has them, and returns their folder.
-// The command takes the folder in the flag target.
-func download(list, target, name string, args ...string) (string, error) {
-	content, err := os.ReadFile(list)
+// download gets the jars of a POM, unless the cache has them, and returns their folder.
+func download(pom string) (string, error) {
+	content, err := os.ReadFile(pom)
 	if err != nil {
 		return "", err
 	}
@@ -100,7 +91,8 @@ func download(list, target, name string, args ...string) (string, error) {
 	}
 	part := fmt.Sprint(dir, ".", os.Getpid())
 	defer func() { _ = os.RemoveAll(part) }()
-	if _, err := (javatest.Command{}).Run(context.Background(), name, append(args, target+part)...); err != nil {
+	if _, err := (javatest.Command{}).Run(context.Background(), "mvn", "--batch-mode", "--quiet", "--file", pom,
+		"-DoutputDirectory="+part, "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"); err != nil {
 		return "", err
 	}
 	if err := os.Rename(part, dir); err != nil && !os.IsExist(err) { // another run may have been faster

@@ -63,7 +63,6 @@ func TestHashInNode(t *testing.T) {
 func TestSQLiteFromPython(t *testing.T) {
 	level.Gate(t, "starts Python")
 	t.Parallel()
-	python.require(t)
 	term, keys := python.terminal(t), documentedKeys(t)
 	for _, lanes := range laneCounts {
 		t.Run(fmt.Sprint(lanes, " lanes"), func(t *testing.T) {

@@ -4,7 +4,6 @@ package languages
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,61 +16,65 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/need"
+	"github.com/outbox-suite/outbox/test/internal/pythontest"
 )
 
 // A language is a folder of examples.
 type language struct {
-	// name is that of the folder, and the one for OUTBOX_REQUIRE.
+	// name is that of the folder.
 	name, extension string
 	// command is the interpreter as the README calls it.
 	command string
-	// candidates are interpreters. The first that runs probe has the packages.
-	candidates, probe []string
+	// packages returns the variables that make the interpreter find its packages. It skips the test if either is missing.
+	packages func(t *testing.T) []string
 	// consumer and producers are the beginnings of the README's commands.
 	consumer  string
 	producers []string
 
-	once sync.Once
-	path string
-	err  error
+	mu        sync.Mutex
+	variables []string
 }
 
 var (
 	python = &language{
 		name: "python", extension: ".py", command: "python3",
-		candidates: []string{"/usr/bin/python3", "python3"},
-		probe:      []string{"-c", "import cryptography, flask, psycopg, psycopg2, pymysql, sqlalchemy"},
-		consumer:   "python3 -m flask",
-		producers:  []string{"python3 producer_postgres.py", "python3 producer_sqlalchemy.py"},
+		packages:  pythonPackages,
+		consumer:  "python3 -m flask",
+		producers: []string{"python3 producer_postgres.py", "python3 producer_sqlalchemy.py"},
 	}
 	node = &language{
 		name: "node", extension: ".js", command: "node",
-		candidates: []string{"node"},
-		probe:      []string{"-e", "['express', 'mysql2', 'pg', 'standardwebhooks'].forEach((name) => require.resolve(name))"},
-		consumer:   "PORT=8000 node",
-		producers:  []string{"node producer_postgres.js"},
+		packages:  nodePackages,
+		consumer:  "PORT=8000 node",
+		producers: []string{"node producer_postgres.js"},
 	}
 )
 
 func (l *language) folder() string { return filepath.Join("../../examples", l.name) }
 
-// require skips the test unless an interpreter has the packages.
-func (l *language) require(t *testing.T) {
-	l.once.Do(func() {
-		for _, candidate := range l.candidates {
-			cmd := exec.CommandContext(context.Background(), candidate, l.probe...)
-			cmd.Dir = l.folder()
-			out, err := cmd.CombinedOutput()
-			if err == nil {
-				l.path, l.err = cmd.Path, nil
-				return
-			}
-			l.err = errors.Join(l.err, fmt.Errorf("%s: %w\n%s", candidate, err, out))
-		}
-	})
-	if l.err != nil {
-		need.Missing(t, l.name, fmt.Sprintf("install what examples/%s/README.md names: %v", l.name, l.err))
+func pythonPackages(t *testing.T) []string {
+	packages := pythontest.Packages(t, "../../examples/python")
+	// Python compiles each module once, and leaves nothing among the examples.
+	return []string{"PYTHONPATH=.:" + packages, "PYTHONPYCACHEPREFIX=" + filepath.Join(packages, ".compiled"), "PYTHONDONTWRITEBYTECODE="}
+}
+
+func nodePackages(t *testing.T) []string {
+	cmd := exec.CommandContext(t.Context(), "node", "-e", "['express', 'mysql2', 'pg', 'standardwebhooks'].forEach((name) => require.resolve(name))")
+	cmd.Dir = "../../examples/node"
+	if out, err := cmd.CombinedOutput(); err != nil {
+		need.Missing(t, "node", fmt.Sprintf("install what examples/node/README.md names: %v\n%s", err, out))
 	}
+	return []string{"NODE_PATH=node_modules"}
+}
+
+// require skips the test unless the interpreter and its packages are there. It returns their variables.
+func (l *language) require(t *testing.T) []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.variables == nil {
+		l.variables = l.packages(t)
+	}
+	return l.variables
 }
 
 // A terminal runs shell commands in a language's folder.
@@ -82,11 +85,9 @@ type terminal struct {
 }
 
 func (l *language) terminal(t *testing.T, env ...string) terminal {
-	path := strings.Join([]string{filepath.Dir(cmdtest.Executable), filepath.Dir(l.path), os.Getenv("PATH")}, ":")
+	path := filepath.Dir(cmdtest.Executable) + ":" + os.Getenv("PATH")
 	inherited := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "OUTBOX_") })
-	return terminal{t, l, slices.Concat(inherited, env, []string{
-		"PATH=" + path, "PYTHONPATH=.", "PYTHONDONTWRITEBYTECODE=1", "PYTHONUTF8=1", "NODE_PATH=node_modules",
-	})}
+	return terminal{t, l, slices.Concat(inherited, env, l.require(t), []string{"PATH=" + path})}
 }
 
 // readme returns the first of the README's commands that begins so.

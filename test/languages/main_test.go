@@ -1,7 +1,8 @@
 //go:build unix
 
 // Package languages runs the programs of examples/python and examples/node with the built outbox command.
-// The README in each folder says which packages to install. All tests here need OUTBOX_LONG=1.
+// The tests need OUTBOX_LONG=1, Python 3.15 with pip, and what the README of examples/node names. They download
+// Python's packages into the user's cache.
 package languages
 
 import (

@@ -14,7 +14,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
 	"strconv"
 	"strings"
 	"sync"
@@ -29,9 +28,9 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/level"
-	"github.com/outbox-suite/outbox/internal/testing/need"
 	"github.com/outbox-suite/outbox/internal/testing/proctest"
 	"github.com/outbox-suite/outbox/test/internal/ciscript"
+	"github.com/outbox-suite/outbox/test/internal/pythontest"
 )
 
 // These describe the only account.
@@ -145,9 +144,7 @@ type Server struct {
 func Start(tb testing.TB) *Server {
 	tb.Helper()
 	level.Gate(tb, "starts moto")
-	if err := exec.CommandContext(tb.Context(), "python3", "-c", "import pip, sys; assert sys.version_info >= (3, 11)").Run(); err != nil {
-		need.Missing(tb, "moto", fmt.Errorf("it needs Python 3.11 with pip: %w", err))
-	}
+	pythontest.Require(tb, "moto")
 	path := script(tb)
 	port := freeport.For(tb)
 	direct := NewClient(freeport.Address(port))

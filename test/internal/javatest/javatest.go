@@ -43,7 +43,7 @@ func (c Command) Run(ctx context.Context, name string, args ...string) (string, 
 	cmd.Dir = c.Dir
 	cmd.Stdin = strings.NewReader(c.Stdin)
 	cmd.Stderr = &stderr
-	// The locale decides how Java 17 reads arguments and writes text. The options make it start fast.
+	// The locale decides how Java reads arguments and writes text. The options make it start fast.
 	cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8",
 		"JAVA_TOOL_OPTIONS="+os.Getenv("JAVA_TOOL_OPTIONS")+" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData")
 	cmd.Env = append(cmd.Env, c.Env...)
