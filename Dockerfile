@@ -1,7 +1,7 @@
 # Build the image in a clone:
 #
 #	docker build --tag outbox .
-ARG GO_IMAGE=golang:1.26
+ARG GO_IMAGE=golang:1.27
 
 # Go compiles for any platform, so this stage needs no emulation. Only BuildKit sets the
 # platforms' variables; the classic builder builds for its own machine.

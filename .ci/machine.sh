@@ -116,10 +116,10 @@ check_leftovers() {
 # at_least NAME VERSION COMMAND...: fails unless the first version that the command prints is that one or a later one.
 at_least() {
 	local found
-	if found=$("${@:3}" 2>/dev/null) && [[ $found =~ [0-9]+(\.[0-9]+)* ]]; then
-		found=${BASH_REMATCH[0]}
+	if found=$("${@:3}" 2>/dev/null) && [[ $found =~ (^|[ v])([0-9][0-9.]*) ]]; then
+		found=${BASH_REMATCH[2]}
 		printf '%s\n' "$2" "$found" | sort --version-sort --check=quiet && return
-		echo "FAILED: \`${*:3}\` says $found: install $1 $2 or newer, and put it first in PATH"
+		echo "FAILED: $3 is version $found: install $1 $2 or newer, and put it first in PATH"
 	else
 		echo "FAILED: \`${*:3}\` does not run: install $1 $2 or newer, and put it first in PATH"
 	fi
@@ -134,6 +134,7 @@ check_languages() {
 	at_least JDK 25 javac --version || status=1
 	at_least Maven 3.10 mvn --batch-mode --version || status=1
 	at_least Node.js 26 node --version || status=1
+	((status == 0)) || echo "\`.ci/languages /usr/local\` installs them all"
 	return "$status"
 }
 

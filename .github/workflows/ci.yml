@@ -29,12 +29,12 @@ jobs:
           fetch-depth: 0 # tests build the last release
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache-dependency-path: |
             go.sum
             test/go.sum
             .ci/tools/go.sum
-      - uses: mamba-org/setup-micromamba@v3
+      - uses: mamba-org/setup-micromamba@v3 # .ci/in-docker installs Python, Java, Maven and Node.js with it
       - name: make room for the images and caches
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - run: .ci/in-docker .ci/run
@@ -57,7 +57,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest, windows-latest, macos-latest]
-        go: ["1.26"]
+        go: ["1.27"]
         include:
           - { os: ubuntu-latest, go: stable }
     env:
@@ -88,7 +88,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - uses: docker/setup-qemu-action@v4
       - uses: docker/setup-buildx-action@v4
       - uses: anchore/sbom-action/download-syft@v0

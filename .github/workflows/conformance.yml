@@ -35,7 +35,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - name: start the server
         timeout-minutes: 10
         run: |
@@ -78,7 +78,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - name: start the server
         timeout-minutes: 10
         run: |
@@ -137,7 +137,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - run: docker run --detach --name server --publish 127.0.0.1:${{ matrix.port }}:${{ matrix.port }} ${{ matrix.server }}
       - run: until psql "$OUTBOX_DSN" --command 'SELECT version()'; do sleep 2; done
         if: startsWith(matrix.dsn, 'postgres')

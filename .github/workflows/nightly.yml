@@ -36,13 +36,13 @@ jobs:
           fetch-depth: 0 # tests build every release
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # govulncheck also checks the standard library
           cache-dependency-path: |
             go.sum
             test/go.sum
             .ci/tools/go.sum
-      - uses: mamba-org/setup-micromamba@v3
+      - uses: mamba-org/setup-micromamba@v3 # .ci/in-docker installs Python, Java, Maven and Node.js with it
       - name: make room for the images and caches
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - run: .ci/in-docker .ci/long ${{ matrix.steps }}
@@ -82,7 +82,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - run: go test -count=1 -timeout=100m ./${{ matrix.package }}/integration
 
   rabbitmq:
@@ -95,7 +95,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - run: go test -count=1 -timeout=50m ./publish/rabbitmq/integration
 
   # The Dockerfile, with the official image of Go.
@@ -103,13 +103,13 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     env:
-      OUTBOX_IMAGE_GO: golang:1.26
+      OUTBOX_IMAGE_GO: golang:1.27
       OUTBOX_REQUIRE: docker,go-image
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       # Only root can give a folder to the image's user.
       - run: go test -count=1 -timeout=30m -exec "sudo --preserve-env env HOME=$HOME PATH=$PATH" -run '^TestImage$' ./cmd/outbox
 
@@ -123,5 +123,5 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - run: go test -count=1 -timeout=60m ./internal/testing/citus ./postgres/integration/citus

@@ -25,7 +25,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # a release gets the newest security fixes
       - uses: docker/setup-qemu-action@v4
       - uses: docker/setup-buildx-action@v4

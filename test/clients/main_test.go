@@ -61,7 +61,7 @@ var classPath = sync.OnceValues(func() (string, error) {
 	}
 	path := scratch + ":" + jars + "/*"
 	sources, _ := filepath.Glob("testdata/java/*.java") // the pattern is valid
-	_, err = javatest.Command{}.Run(context.Background(), "javac", append([]string{"-proc:none", "-cp", path, "-d", scratch}, sources...)...)
+	_, err = javatest.Command{}.Run(context.Background(), "javac", append([]string{"--release", "25", "-cp", path, "-d", scratch}, sources...)...)
 	return path, err
 })
 

@@ -27,9 +27,9 @@ public class JdbcProducer {
         }
     }
 
-    public static void main(String[] args) throws SQLException {
+    static void main(String[] args) throws SQLException {
         try (var connection = DriverManager.getConnection(System.getenv("JDBC_URL"))) {
-            System.out.println(changeAddress(connection, args[0], args[1]));
+            IO.println(changeAddress(connection, args[0], args[1]));
         }
     }
 }

@@ -6,9 +6,9 @@ import org.springframework.boot.autoconfigure.SpringBootApplication;
 /** Starts Spring with Hibernate, and calls {@link Orders#changeAddress}. */
 @SpringBootApplication
 public class SpringProducer {
-    public static void main(String[] args) {
+    static void main(String[] args) {
         try (var context = SpringApplication.run(SpringProducer.class)) {
-            System.out.println(context.getBean(Orders.class).changeAddress(args[0], args[1]));
+            IO.println(context.getBean(Orders.class).changeAddress(args[0], args[1]));
         }
     }
 }
