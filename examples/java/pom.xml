@@ -13,6 +13,7 @@
   <properties>
     <java.version>25</java.version>
     <jackson-bom.version>3.3.1</jackson-bom.version>
+    <jackson-2-bom.version>2.23.0</jackson-2-bom.version> <!-- for the annotations, which Jackson 3 shares -->
   </properties>
 
   <dependencies>
