@@ -68,7 +68,7 @@ func judge(name string, config *msdsn.Config) (remedy string, recognized bool) {
 		return unless(hasAuthenticator(config), "this program lacks that provider: import it from go-mssqldb/integratedauth, or use a password")
 	case folded == "fedauth", folded == "authentication", folded == "accesstoken":
 		return unless(value == "" || login.Fold(value) == "sqlpassword",
-			"for Microsoft Entra, keep a fresh access token in a file and name it with token_file, or open your own pool with go-mssqldb/azuread")
+			"remove it, or its synonym Authentication; for Microsoft Entra, keep a fresh access token in a file and name it with token_file, or open your own pool with go-mssqldb/azuread")
 	case folded == "integratedsecurity", folded == "trustedconnection":
 		return unless(off || runtime.GOOS == "windows" && config.User == "", `remove it, and log in as DOMAIN\user with a password or password_file`)
 	case slices.Contains(harmless, folded):

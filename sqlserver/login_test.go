@@ -14,7 +14,7 @@ func TestOpenOptions(t *testing.T) {
 	const pairs = "server=host;user id=me;password=s3cret;"
 	storetest.CheckOptions(t, sqlserver.Open, map[string][]string{
 		"sqlserver://host?fedauth=ActiveDirectoryDefault":    {`"fedauth"`, "token_file"},
-		pairs + `Authentication="Active Directory Default"`:  {`"authentication"`, "token_file"},
+		pairs + `Authentication="Active Directory Default"`:  {"Authentication", "token_file"},
 		pairs + "Integrated Security=SSPI":                   {`"integrated security"`, "password"},
 		"odbc:server=host;user id=me;Trusted_Connection=yes": {`"trusted_connection"`},
 		"sqlserver://host?authenticator=krb5":                {`"authenticator"`, "import"},

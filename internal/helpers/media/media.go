@@ -34,7 +34,9 @@ func CheckJSON(payload []byte) error {
 	if !ok {
 		return err
 	}
-	before := payload[:max(syntax.Offset-1, 0)]
+	before := payload[:syntax.Offset]
+	_, wrong := utf8.DecodeLastRune(before)
+	before = before[:len(before)-wrong]
 	line := 1 + bytes.Count(before, []byte("\n"))
 	column := 1 + utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:])
 	return fmt.Errorf("correct the syntax at line %d, column %d", line, column)

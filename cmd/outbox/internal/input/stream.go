@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -126,9 +127,8 @@ func (s *stream) value() (json.RawMessage, error) {
 	s.begin = s.firstLine()
 	room := s.most - s.used
 	all := io.MultiReader(bytes.NewReader(s.ahead.Bytes()), io.TeeReader(s.in, &s.ahead))
-	var text json.RawMessage
-	err := json.NewDecoder(io.LimitReader(all, int64(room)+1)).Decode(&text)
-	if wrong, ok := errors.AsType[*json.SyntaxError](err); ok {
+	text, err := jsontext.NewDecoder(io.LimitReader(all, int64(room)+1), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)).ReadValue()
+	if wrong, ok := errors.AsType[*jsontext.SyntacticError](err); ok && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil, s.syntax(wrong)
 	}
 	switch {
@@ -142,7 +142,7 @@ func (s *stream) value() (json.RawMessage, error) {
 	}
 	s.used += len(text)
 	s.take(len(text))
-	return text, nil
+	return json.RawMessage(text.Clone()), nil
 }
 
 // firstLine returns the line in which the current message begins.

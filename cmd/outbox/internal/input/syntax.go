@@ -2,7 +2,7 @@ package input
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -32,26 +32,30 @@ var causes = []struct{ characters, cause string }{
 	{`\`, doubledBackslashes},
 }
 
-// complaints says what the decoder's errors mean, by their ends. Their beginnings quote the text.
+// complaints says what the decoder's errors mean, by a part of them. Other parts quote the text.
 var complaints = map[string]string{
-	"beginning of value":             "a value is missing, or is a word that JSON lacks, such as NaN or None",
-	"beginning of object key string": noName,
-	"after object key":               noColon,
-	"after object key:value pair":    "a comma or } is missing",
-	"after array element":            "a comma or ] is missing",
-	"in string escape code":          `a backslash begins no escape: write it as \\`,
-	"exceeded max depth":             "it is nested too deeply",
+	"at start of value":   "a value is missing, or is a word that JSON lacks, such as NaN or None",
+	"at start of string":  noName,
+	"after object name":   noColon,
+	"after object value":  "a comma or } is missing",
+	"after array element": "a comma or ] is missing",
+	"escape sequence":     `a backslash begins no escape: write it as \\`,
+	"exceeded max depth":  "it is nested too deeply",
 }
 
 // syntax explains the decoder's error for the value that comes next.
-func (s *stream) syntax(err *json.SyntaxError) error {
+func (s *stream) syntax(err *jsontext.SyntacticError) error {
 	cause := "a string, number or word is misspelled"
 	for complaint, meaning := range complaints {
-		if strings.HasSuffix(err.Error(), complaint) {
+		if strings.Contains(err.Err.Error(), complaint) {
 			cause = meaning
 		}
 	}
-	before := s.ahead.Bytes()[:err.Offset-1]
+	at := err.ByteOffset
+	if cause == complaints["escape sequence"] {
+		at++ // the backslash itself is allowed there
+	}
+	before := s.ahead.Bytes()[:at]
 	if bytes.HasSuffix(bytes.TrimRight(before, " "), []byte(`\\"`)) {
 		cause += ", and " + doubledBackslashes
 	}

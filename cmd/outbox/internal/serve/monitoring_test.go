@@ -291,7 +291,7 @@ func consume(t *testing.T, ob *outbox.Outbox, s *site) {
 	}
 }
 
-// Newer versions of OpenTelemetry merge all series beyond 2,000, unless that limit is off.
+// OpenTelemetry merges all series beyond 2,000, unless that limit is off.
 func TestSeriesHaveNoLimit(t *testing.T) {
 	s, _ := testSite(t.Context(), t, outboxtest.New(t, outbox.Config{}))
 	counter, err := s.provider.Meter("test").Int64Counter("many")

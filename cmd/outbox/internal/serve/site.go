@@ -7,14 +7,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	"github.com/prometheus/common/model"
 	exporter "go.opentelemetry.io/otel/exporters/prometheus"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/resource"
@@ -109,7 +107,8 @@ func meterProvider(registry prometheus.Registerer, options ...exporter.Option) (
 	}
 	version, _ := cli.Build()
 	r := resource.NewSchemaless(semconv.ServiceName("outbox"), semconv.ServiceVersion(version))
-	return sdkmetric.NewMeterProvider(sdkmetric.WithReader(e), sdkmetric.WithResource(r)), nil
+	// By default, all series beyond 2,000 become one, and a shop's alerts would miss them.
+	return sdkmetric.NewMeterProvider(sdkmetric.WithReader(e), sdkmetric.WithResource(r), sdkmetric.WithCardinalityLimit(0)), nil
 }
 
 // serve serves in the background until close is called.
@@ -136,13 +135,4 @@ func answer(w http.ResponseWriter, problem string) {
 		problem = "ok"
 	}
 	_, _ = fmt.Fprintln(w, problem) //nolint:gosec // it is plain text, and fails only if the prober is gone
-}
-
-// These settings make old and new versions of OpenTelemetry export the same metrics. They are global
-// because the old versions have no options for them.
-func init() { //nolint:gochecknoinits // both are global, and must be set before any use
-	// Write dots in names as underscores.
-	model.NameValidationScheme = model.LegacyValidation
-	// The attributes are bounded, and a shop may have more outboxes than the default limit.
-	_ = os.Setenv("OTEL_GO_X_CARDINALITY_LIMIT", "0")
 }
