@@ -260,6 +260,7 @@ func (s *shop) checkHandled(handled *sync.Map) {
 			"origin": s.config["transforms.source.value.literal"], "origintime": decode(s.t, s.record(id, 0, true)).CreatedAt.Format(time.RFC3339Nano),
 		}
 		maps.Copy(want.Headers, messages[i].Headers)
+		want.Headers["originroute"] = want.Topic
 		want.Headers["originvia"] = got.Headers["originvia"]
 		same(s.t, fmt.Sprint("handled sample ", i), got, want)
 		if slices.ContainsFunc(s.read(id), func(r *kgo.Record) bool { return !byConnector(r) }) {
