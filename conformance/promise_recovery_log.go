@@ -78,9 +78,10 @@ var logHasEveryMessage = Scenario{
 }
 
 var logAwaitsSettles = Scenario{
-	Name:    "Log/AwaitsLateSettles",
-	Promise: "the log opens only once it has what relays have published, even if a settle commits after a later one",
-	lanes:   2,
+	Name: "Log/AwaitsLateSettles",
+	Promise: "the log opens only once it has what relays have published, even if a settle commits after a later one; " +
+		"the messages of a settle that outlasts its lease count as waiting",
+	lanes: 2,
 	run: func(t *trial) {
 		l := t.link()
 		published := l.send(l.next(slices.Repeat([]string{keyInLane(0, 2), keyInLane(1, 2)}, 3)...)...)
@@ -117,37 +118,62 @@ var logAwaitsSettles = Scenario{
 			t.must(settle(t.ctx, other, otherRows), "settle")
 			t.release(other)
 		}
-		commit := t.gate()
-		slow := sqlhook.Open(t.open(), sqlhook.Hooks{Before: func(s sqlhook.Statement) error {
-			if s.Kind == "commit" {
-				commit.pass(t.ctx)
-			}
-			return nil
-		}})
-		t.onCleanup(func() { _ = slow.Close() })
 		expectWait("after one settle")
-
-		inTx := dialect.WithGuard(t.ctx, func(context.Context, dialect.Tx) error { return nil })
-		settled := t.meanwhile("settle late", func() error {
-			return refused(t.store().Settle(inTx, slow, late, longTime, dialect.Settlement{Archive: true, Published: lateRows[1:]}))
-		})
-		t.await("the settle to reach its commit", func() bool { return commit.waiting() > 0 || closed(settled) })
+		commit := t.settleSlowly(late, lateRows[1:])
 		if !t.target.Dialect.Capabilities().SingleWriter {
 			t.must(settle(t.ctx, other, otherRows), "settle")
 			t.release(other)
 		}
-		if t.returns(opened, 15, 10*time.Millisecond) && !closed(settled) {
+		if t.returns(opened, 15, 10*time.Millisecond) {
 			t.fail("the log has opened before a settle has committed")
 		}
-		commit.open()
-		t.await("the settle to commit", func() bool { return closed(settled) })
+		commit()
 		t.release(late)
 		t.await("the log to open", func() bool { return closed(opened) })
-		if log != nil {
-			_, done := l.read(log)
-			t.expectEntries("after a late settle, the log", done, published)
+		if log == nil {
+			t.fail("the log has not opened")
 		}
+		_, done := l.read(log)
+		t.expectEntries("after a late settle, the log", done, published)
+
+		// A relay stalls in its settle until its lease is over.
+		unsettled := l.send(l.next(keyInLane(0, 2), keyInLane(0, 2))...)
+		late, lateRows = l.claim(0), l.ready(0)
+		t.endLease(late)
+		t.pass(time.Millisecond)
+		commit = t.settleSlowly(late, lateRows)
+		log = l.open()
+		waiting, _ := l.read(log)
+		t.expectEntries("during a stalled settle, the list of waiting messages", waiting, unsettled)
+		if !log.Stalled(&waiting[0]) {
+			t.error("the log does not say that a stalled relay may have published a waiting message")
+		}
+		commit()
 	},
+}
+
+// settleSlowly settles rows as published, and returns before the commit. Call commit to finish.
+func (t *trial) settleSlowly(lease dialect.Lease, rows []dialect.Ref) (commit func()) {
+	g := t.gate()
+	slow := sqlhook.Open(t.open(), sqlhook.Hooks{Before: func(s sqlhook.Statement) error {
+		if s.Kind == "commit" {
+			g.pass(t.ctx)
+		}
+		return nil
+	}})
+	t.onCleanup(func() { _ = slow.Close() })
+	inTx := dialect.WithGuard(t.ctx, func(context.Context, dialect.Tx) error { return nil }) // otherwise one statement may do it all
+	settled := t.meanwhile("settle slowly", func() error {
+		return refused(t.store().Settle(inTx, slow, lease, longTime, dialect.Settlement{Archive: true, Published: rows}))
+	})
+	t.await("the settle to reach its commit", func() bool { return g.waiting() > 0 || closed(settled) })
+	if closed(settled) {
+		t.fail("a settle with a guard has ended without a commit")
+	}
+	return func() {
+		g.open()
+		t.await("the settle to commit", func() bool { return closed(settled) })
+	}
 }
 
 // keyInLane returns a key that belongs to a lane.

@@ -50,8 +50,8 @@ func (s *store) loadSnapshots(ctx context.Context, tx *sql.Tx) (bool, error) {
 	return on.V, err
 }
 
-// checkLog implements [dialect.SQL.CheckLog]. Without snapshots, a list skips the ready rows that a settle has locked.
-// If that settle rolls back, a reader has found those messages in no table.
+// checkLog implements [dialect.SQL.CheckLog]. Without snapshots, a list must skip locked rows, or wait for every producer.
+// A reader would then find the messages of an open settle in no table.
 func (s *store) checkLog(ctx context.Context, db dialect.DB) error {
 	var on bool
 	if err := sqlstore.Row(ctx, db, read, []any{&on}, s.sql.snapshots); err != nil || on {

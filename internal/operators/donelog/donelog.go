@@ -53,6 +53,9 @@ const (
 // Open returns the log once it has all that relays have published so far. That takes a moment, or a lease if a relay has just died.
 func Open(ctx context.Context, e *engine.Engine, db dialect.DB) (*Log, error) {
 	s := e.SQL()
+	if s.LogHint != nil {
+		s.Hint = s.LogHint
+	}
 	l := &Log{Page: pageRows, engine: e, db: db, tables: sqlrepair.New(s, db)}
 	err := l.read(ctx, func(ctx context.Context) error {
 		if err := e.Require(ctx, db); err != nil {
