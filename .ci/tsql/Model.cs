@@ -22,6 +22,7 @@ class Model
     {
         foreach (var role in new[] { "producer", "relay", "operator", "consumer" })
             model.AddObjects($"CREATE ROLE outbox_{role}");
+        model.AddObjects("CREATE ROLE billing"); // the reader in the recorded grants
         var statements = sections.SelectMany(s => s.Batches()).SelectMany(b => b.Statements).ToList();
         var additions = statements.OfType<AlterTableAddTableElementStatement>().ToList();
         foreach (var section in sections)
