@@ -112,4 +112,9 @@ func (c *Consumer) Memory(ctx context.Context) (time.Duration, error) {
 }
 
 // UsesRevisions reports whether the consumer has handled messages by their revision.
-func (c *Consumer) UsesRevisions(ctx context.Context) (bool, error) { return c.tables.HasProgress(ctx) }
+func (c *Consumer) UsesRevisions(ctx context.Context) (bool, error) {
+	if c.engine.Reviser == nil { // it has no such table
+		return false, nil
+	}
+	return c.tables.HasProgress(ctx)
+}
