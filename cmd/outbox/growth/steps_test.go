@@ -120,7 +120,7 @@ var steps = []step{
 	{need: linear, line: "verify --from $DSN --to $DSN#prefix=billing --topic orders --since 9h", says: `\b$N published: $N handled`},
 	{need: linear, line: "verify --from $DSN --to $DSN#prefix=billing --topic stock --since 9h --json", code: cli.ExitFinding, lists: "stock.changed"},
 	{need: linear, line: "catch-up --from $DSN --to $DSN#prefix=billing --topic orders --since 9h --dry-run", says: `\b0 would be filled`},
-	{need: linear, line: "catch-up --from $DSN --to $DSN#prefix=billing --topic mails --since 9h", groups: 4, says: `\b[1-9]\d{2,} filled`},
+	{need: linear, line: "catch-up --from $DSN --to $DSN#prefix=billing --topic mails --since 9h --again", groups: 4, says: `\b[1-9]\d{2,} filled, 1 repeated`},
 	{need: flat, line: "positions --prefix billing"},
 	{need: flat, line: "skip --prefix billing --all", code: cli.ExitFailed, says: `no position`},
 	{need: flat, line: "reread --prefix billing --all", code: cli.ExitFailed, says: `no position`},
