@@ -113,7 +113,7 @@
 //   - Another consumer uses the durable. The source also reads what the other took, if the stream still has it.
 //   - The durable has passed messages of a subject that it has gained, and they may be from before a skip.
 //   - There is no position, and the durable is deleted or the inbox lacks the last acknowledged messages.
-//     Without a position, a purge may go unseen.
+//     Without a position, a purge or a power failure may go unseen.
 //
 // It cannot see a message removed from the middle of the stream, or a power failure that takes only unread messages.
 // With a filter, it cannot see what an interest or work-queue stream drops, or what any stream drops during an election or

@@ -173,8 +173,23 @@ var databases = map[string]func() *memory{"tracked": newMemory, "untracked": new
 func TestSourceAfterAPowerFailure(t *testing.T) {
 	level.Long(t, "restarts the broker")
 	t.Parallel()
-	b := natstest.New(t, natstest.Config{})
+	t.Run("current", func(t *testing.T) { testPowerFailure(t, natstest.New(t, natstest.Config{}), true) })
+	t.Run("2.10", func(t *testing.T) {
+		testPowerFailure(t, natstest.New(t, natstest.Config{Program: server210(t)}), false)
+	})
+}
+
+// A server that rewinds its durables leaves a consumer without a position no trace of the failure.
+func testPowerFailure(t *testing.T, b *natstest.Server, rewinds bool) { //nolint:thelper // it is the test
 	const passed = "has passed messages"
+	wantCut := func(s *shop, m *memory) {
+		s.t.Helper()
+		if rewinds && m.untracked {
+			s.wantNoLoss(m)
+			return
+		}
+		s.wantLoss(m, 0, passed)
+	}
 	fail := func(s *shop, keep int) { s.must(cutBack(s.t.Context(), b, s.js, s.name, numbered.Consumer, keep)) }
 	t.Run("Running", func(t *testing.T) {
 		forEachSetup(t, b, jetstream.StreamConfig{}, func(s *shop, m *memory, source *nats.Source, _ bool) {
@@ -195,7 +210,7 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 				}
 				m.with(func() { m.losses = slices.CompactFunc(m.losses, same) })
 			}
-			s.wantLoss(m, 0, passed)
+			wantCut(s, m)
 		})
 	})
 	t.Run("Refilled", func(t *testing.T) {
@@ -208,7 +223,7 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 			s.send(22, 0)
 			s.connect(m, source)
 			s.awaitAll()
-			s.wantLoss(m, 0, passed)
+			wantCut(s, m)
 		})
 	})
 	// The stream passes the position between two looks, so the next delivery shows no gap.
@@ -220,7 +235,7 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 		s.awaitPull()
 		s.send(3, 0)
 		s.awaitAll()
-		s.wantLoss(m, 0, passed)
+		wantCut(s, m)
 	})
 	// The durable delivers again while the receiver is busy with the first passed message.
 	t.Run("Overtaken", func(t *testing.T) {
@@ -234,7 +249,7 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 		s.send(24, 0)
 		release()
 		s.awaitAll()
-		s.wantLoss(m, 0, passed)
+		wantCut(s, m)
 	})
 	t.Run("DownForLong", func(t *testing.T) {
 		forEachSetup(t, b, jetstream.StreamConfig{}, func(s *shop, m *memory, source *nats.Source, _ bool) {
@@ -244,7 +259,7 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 			m.past.Recent = time.Now()
 			s.connect(m, source)
 			s.awaitAll()
-			s.wantLoss(m, 0, passed)
+			wantCut(s, m)
 		})
 	})
 	// A message arrives for each subject, between the source's questions about the two.
@@ -256,7 +271,7 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 		s.junk("other", 1)
 		d.during(t, func() { s.Run(remembering{s.filtered(natsgo.SetCustomDialer(d)), m}) }, func() { s.send(2, 0) }) // to a, then to b
 		s.awaitAll()
-		s.wantLoss(m, 0, passed)
+		wantCut(s, m)
 	})
 	t.Run("WorkQueue", func(t *testing.T) {
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{Retention: jetstream.WorkQueuePolicy}), newMemory()
@@ -267,7 +282,7 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 		s.connect(m, s.filtered())
 		s.send(25, 0)
 		s.awaitAll()
-		s.wantLoss(m, 0, passed)
+		wantCut(s, m)
 	})
 }
 
