@@ -40,7 +40,7 @@
 //	last wrong hash         the entry "key_hash"      internal/operators/control/wronghash.go
 //	gap in the done table   the entry "no_retention"  internal/operators/control/retention.go
 //	mark of the purges      the entry "purged"        internal/operators/control/retention.go
-//	unfinished partitions   the kind "partitioning"   an engine's partition.go
+//	unfinished partitions   the kind "partitioning"   the engine that converts a table
 //	hold on the receivers   the kind "hold"           internal/handling/hold/hold.go
 //	consumer's position     the kind "position"       internal/handling/position/table.go
 //

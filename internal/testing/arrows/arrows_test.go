@@ -101,10 +101,10 @@ var rules = []rule{
 		own:    []string{".", "relay", "receive", "shop", "publish/cloudevents", "internal", room + "cli", room + "input", room + "database", room + "broker", room + "relayflags"},
 		others: []string{"go.yaml.in/yaml/v3"},
 	},
-	{folder: room + "scope", own: []string{".", "shop", "internal", room + "cli", room + "database", room + "shopfile"}},
+	{folder: room + "scope", own: []string{".", "receive", "shop", "internal", room + "cli", room + "database", room + "broker", room + "shopfile"}},
 	{
 		folder: room + "operate",
-		own:    []string{".", "dialect", "move", "internal", room + "cli", room + "input", room + "database", room + "scope"},
+		own:    []string{".", "dialect", "move", "receive", "internal", room + "cli", room + "input", room + "database", room + "scope"},
 		others: []string{"github.com/google/uuid"},
 	},
 	{
