@@ -95,7 +95,7 @@ func CatchUp(ctx context.Context, from Producer, to *outbox.Outbox, opts CatchUp
 	if err != nil {
 		return result, err
 	}
-	if err := r.engine.Require(ctx, to.DB(), engine.Relay, engine.Consumer); err != nil {
+	if err := r.engine.Require(ctx, to.DB(), engine.Relay, engine.Consumer, engine.Operator); err != nil {
 		return result, r.wrap(outbox.ActionCatchUp, err)
 	}
 	_, err = selection.RecorderOf(operator)(ctx, outbox.ActionCatchUp, catchUpFlags(&from, opts), func() (int, error) {

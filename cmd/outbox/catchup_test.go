@@ -328,9 +328,9 @@ func TestReadersRole(t *testing.T) {
 		g.producer = reader
 		g.consumer = loginWith(consumer, engine, "operator")
 		ends(g.operator, cli.ExitFinding, g.line("verify"), "3 handled, 0 ignored, 0 dead, 0 waiting, 3 missing")
-		g.operator.Fails(cli.ExitFailed, "", g.line("catch-up"), "which the relay role needs")
+		g.operator.Fails(cli.ExitFailed, "", g.line("catch-up"), "which the relay role needs", "this user as --role")
 		g.consumer = loginWith(consumer, engine, "relay", "consumer")
-		g.operator.Fails(cli.ExitFailed, "", g.line("catch-up"), "which the operator role needs")
+		g.operator.Fails(cli.ExitFailed, "", g.line("catch-up"), "which the operator role needs", "this user as --role")
 		g.consumer = loginWith(consumer, engine, "operator", "relay", "consumer")
 		r := ends(g.operator, cli.ExitFinding, g.line("catch-up"), "2 filled")
 		hides(t, r.Out+r.Err, marker)

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -45,16 +46,23 @@ func (e *Engine) Require(ctx context.Context, db dialect.DB, roles ...Role) erro
 		}
 		lacking, answered := e.probe(ctx, db, e.Granter.Privileges(role.String()))
 		if lacking != nil {
-			more := ""
-			if role == Reader {
-				more = ", and with this user as --reader-role"
-			}
-			return fmt.Errorf("%w: the user lacks %s on table %q, which the %s role needs: apply the output of `outbox schema --grants%s`, with the same role flags as before%s",
-				ErrNotReady, lacking.Verb, sqlstore.Bare(lacking.Table, g.tables), role, g.flags, more)
+			return fmt.Errorf("%w: the user lacks %s on table %q, which the %s role needs: apply the output of `outbox schema --grants%s`, with %s",
+				ErrNotReady, lacking.Verb, sqlstore.Bare(lacking.Table, g.tables), role, g.flags, roleFlags(roles))
 		}
 		g.granted[role].Store(answered)
 	}
 	return nil
+}
+
+// roleFlags says which flags of the grants give a user the roles.
+func roleFlags(roles []Role) string {
+	switch {
+	case slices.Contains(roles, Reader):
+		return "the same role flags as before, and with this user as --reader-role"
+	case slices.Contains(roles, Operator) && len(roles) > 1: // the earlier flags may have given the operator's role to a user of its own
+		return "this user as --role, because the command needs the operator's role and the service's"
+	}
+	return "the same role flags as before"
 }
 
 var errRollBack = errors.New("roll back")
