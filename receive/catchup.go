@@ -56,7 +56,7 @@ type CatchUpResult struct {
 // Doubts says why messages may be missing that no catch-up can bring back now. It is empty if there is no such reason.
 func (c CatchUpResult) Doubts() (doubts []string) {
 	if !c.KeptSince.IsZero() {
-		doubts = append(doubts, "the producer has kept its messages only since "+c.KeptSince.UTC().Format(time.RFC3339)+": send older ones again from its own data")
+		doubts = append(doubts, "the producer has kept its messages only since "+c.KeptSince.UTC().Add(time.Second-1).Format(time.RFC3339)+": send older ones again from its own data")
 	}
 	count := func(n int, what string) {
 		if n > 0 {

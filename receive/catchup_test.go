@@ -260,6 +260,14 @@ func TestCatchUpFillsBehindRevisions(t *testing.T) {
 	})
 }
 
+// An operator may give that time as the next span's beginning.
+func TestCatchUpNamesATimeFromWhichTheLogIsWhole(t *testing.T) {
+	result := receive.CatchUpResult{KeptSince: time.Date(2026, 1, 31, 15, 4, 5, 1000, time.UTC)}
+	if doubts := result.Doubts(); len(doubts) != 1 || !strings.Contains(doubts[0], "2026-01-31T15:04:06Z") {
+		t.Errorf("got the doubts %q, want the next whole second", doubts)
+	}
+}
+
 func TestCatchUpSaysWhatItCannotBringBack(t *testing.T) {
 	for name, c := range map[string]struct {
 		harm func(p *shipper)
