@@ -21,7 +21,7 @@ const LongestStore = 30 * time.Second
 // ErrHeld means that a catch-up holds the receivers.
 var ErrHeld = errors.New("the consumer is catching up on older messages")
 
-// A Gate lets a receiver store while there is no hold. It costs two statements every five seconds, and none while it is not used.
+// A Gate lets a receiver store while there is no hold. It costs a report and a read every five seconds, and nothing while it is not used.
 type Gate struct {
 	box   *outbox.Outbox
 	write func(ctx context.Context, gate string)
