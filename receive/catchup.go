@@ -31,6 +31,8 @@ type CatchUpOptions struct {
 	MaxPayload int
 	// LeftKey, if set, is called for each key that is left alone, with the number of its missing messages.
 	LeftKey func(key string, missing int)
+	// Note, if set, is called with a sentence that is no doubt, such as that the span has no message of a topic.
+	Note func(string)
 }
 
 // CatchUpResult says what [CatchUp] has done, or would do.
@@ -51,10 +53,15 @@ type CatchUpResult struct {
 	Unsettled int
 	// KeptSince is set if the producer's log lacks a part of the span, or may. The log is whole from this time on.
 	KeptSince time.Time
+
+	misnamed string // the doubt about the names of the topics
 }
 
 // Doubts says why messages may be missing that no catch-up can bring back now. It is empty if there is no such reason.
 func (c CatchUpResult) Doubts() (doubts []string) {
+	if c.misnamed != "" {
+		doubts = append(doubts, c.misnamed)
+	}
 	if !c.KeptSince.IsZero() {
 		doubts = append(doubts, "the producer has kept its messages only since "+c.KeptSince.UTC().Add(time.Second-1).Format(time.RFC3339)+": send older ones again from its own data")
 	}
@@ -88,26 +95,48 @@ func CatchUp(ctx context.Context, from Producer, to *outbox.Outbox, opts CatchUp
 	if err != nil {
 		return result, fmt.Errorf("%s: %w", outbox.ActionCatchUp, err)
 	}
+	c := newComparison(r, &from, opts)
 	if opts.DryRun {
-		return r.catchUp(ctx, nil, &from, opts)
+		err = c.run(ctx, nil)
+	} else {
+		err = c.runAsOperator(ctx)
 	}
-	operator, err := to.As(opts.Who, opts.Reason)
+	if err == nil {
+		err = c.remark(ctx)
+	}
+	return c.result, err
+}
+
+// runAsOperator holds the receivers, runs the comparison, and records that in the audit log.
+func (c *comparison) runAsOperator(ctx context.Context) error {
+	r := c.r
+	operator, err := r.outbox.As(c.opts.Who, c.opts.Reason)
 	if err != nil {
-		return result, err
+		return err
 	}
-	if err := r.engine.Require(ctx, to.DB(), engine.Relay, engine.Consumer, engine.Operator); err != nil {
-		return result, r.wrap(outbox.ActionCatchUp, err)
+	if err := r.engine.Require(ctx, r.outbox.DB(), engine.Relay, engine.Consumer, engine.Operator); err != nil {
+		return r.wrap(outbox.ActionCatchUp, err)
 	}
-	_, err = selection.RecorderOf(operator)(ctx, outbox.ActionCatchUp, catchUpFlags(&from, opts), func() (int, error) {
-		h, err := hold.Take(ctx, to, nil)
+	_, err = selection.RecorderOf(operator)(ctx, outbox.ActionCatchUp, catchUpFlags(c.from, c.opts), func() (int, error) {
+		h, err := hold.Take(ctx, r.outbox, nil)
 		if err != nil {
 			return 0, r.wrap("hold the receivers", err)
 		}
 		defer h.Release(ctx)
-		result, err = r.catchUp(ctx, h, &from, opts)
-		return result.Filled + result.Repeated, err
+		err = c.run(ctx, h)
+		return c.result.Filled + c.result.Repeated, err
 	})
-	return result, err
+	return err
+}
+
+// remark tells an operator what suggests a mistake in the command. It may read the whole log, so the receivers must not wait for it.
+func (c *comparison) remark(ctx context.Context) error {
+	note, misnamed, err := c.census.Judge(ctx, c.log)
+	c.result.misnamed = misnamed
+	if note != "" && c.opts.Note != nil {
+		c.opts.Note(note)
+	}
+	return c.from.wrap(err)
 }
 
 // checkCatchUp fails unless r's outbox is a consumer's. A producer's relay would send the messages to everybody.
@@ -145,20 +174,17 @@ func catchUpFlags(from *Producer, opts CatchUpOptions) string {
 	return fmt.Sprintf("%s (from the outbox %s on %s)", flags, from.Outbox.Tables().Prefix, from.Outbox.Dialect().Name())
 }
 
-// catchUp compares the consumer with one producer's log, and stores what it lacks. Without a hold, it only counts.
-func (r *Receiver) catchUp(ctx context.Context, h *hold.Hold, from *Producer, opts CatchUpOptions) (CatchUpResult, error) {
-	consumer, err := reception.Open(ctx, r.outbox)
-	if err != nil {
-		return CatchUpResult{}, r.wrap("read the consumer", err)
-	}
-	log, err := donelog.Open(ctx, engine.Of(from.Outbox), from.Outbox.DB())
-	if err != nil {
-		return CatchUpResult{}, from.wrap(err)
-	}
-	c := newComparison(r, from, log, consumer, opts)
+// run compares the consumer with the producer's log, and stores what it lacks. Without a hold, it only counts.
+func (c *comparison) run(ctx context.Context, h *hold.Hold) (err error) {
 	defer c.close()
-	if err = c.plan(ctx); err == nil {
-		err = c.fill(ctx, h)
+	if c.consumer, err = reception.Open(ctx, c.r.outbox); err != nil {
+		return c.r.wrap("read the consumer", err)
 	}
-	return c.result, err
+	if c.log, err = donelog.Open(ctx, engine.Of(c.from.Outbox), c.from.Outbox.DB()); err != nil {
+		return c.from.wrap(err)
+	}
+	if err := c.plan(ctx); err != nil {
+		return err
+	}
+	return c.fill(ctx, h)
 }

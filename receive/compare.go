@@ -22,6 +22,7 @@ type comparison struct {
 	consumer *reception.Consumer
 	opts     CatchUpOptions
 	result   CatchUpResult
+	census   *donelog.Census
 
 	revisions bool
 	forgotten int64 // the inbox may lack the messages before this time
@@ -61,9 +62,9 @@ type step struct {
 	Key    string // of a run
 }
 
-func newComparison(r *Receiver, from *Producer, log *donelog.Log, consumer *reception.Consumer, opts CatchUpOptions) *comparison {
+func newComparison(r *Receiver, from *Producer, opts CatchUpOptions) *comparison {
 	return &comparison{
-		r: r, from: from, log: log, consumer: consumer, opts: opts, affected: make(map[string]bool),
+		r: r, from: from, opts: opts, census: donelog.NewCensus(from.Topics, from.TopicPrefix), affected: make(map[string]bool),
 		keyed: spool.New(func(a, b logged) int {
 			return cmp.Or(strings.Compare(a.Key, b.Key), cmp.Compare(a.Seq, b.Seq), slices.Compare(a.ID[:], b.ID[:]), cmp.Compare(a.Need, b.Need))
 		}),
@@ -174,6 +175,7 @@ func (c *comparison) noteDone(ctx context.Context, page []donelog.Entry, ifLacke
 	lacks, published, err := c.lacked(ctx, page, func(e *donelog.Entry) bool { return e.Published })
 	if ifLacked == missing {
 		c.result.Published += published
+		c.census.Add(page)
 	}
 	for i := range page {
 		e, need := &page[i], unneeded

@@ -147,7 +147,9 @@ func (r *Receiver) mend(ctx context.Context, since time.Time) (filled int, doubt
 	for i := range r.cfg.Producers {
 		from := &r.cfg.Producers[i]
 		for try := 1; ; try++ {
-			result, err := r.catchUp(ctx, h, from, CatchUpOptions{Since: since})
+			c := newComparison(r, from, CatchUpOptions{Since: since})
+			err := c.run(ctx, h)
+			result := c.result
 			filled += result.Filled
 			mayPass := result.Unsettled > 0 || err != nil && !from.refuses(err)
 			if mayPass && time.Now().Before(deadline) && backoff.Sleep(ctx, backoff.Shared.Delay(try, time.Second, maxBackoff)) {

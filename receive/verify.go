@@ -23,6 +23,8 @@ type VerifyOptions struct {
 	Consumer string
 	// Unhandled, if set, is called for each message that is not handled, ignored ones included. Its error ends Verify.
 	Unhandled func(Unhandled) error
+	// Note, if set, is called with a sentence that does not change the verdict, such as that the span has no message of a topic.
+	Note func(string)
 }
 
 // An Unhandled is a published message that a consumer has not handled. It is described as the producer has it.
@@ -138,7 +140,8 @@ func Verify(ctx context.Context, from Producer, to *outbox.Outbox, opts VerifyOp
 		err = fmt.Errorf("%w: %w", outbox.ErrInvalid, err)
 	} else {
 		job := verification.Job{
-			From: from.Outbox, Topics: from.Topics, To: to, Consumer: opts.Consumer, Since: opts.Since, Until: opts.Until, Filter: opts.Filter,
+			From: from.Outbox, Topics: from.Topics, TopicPrefix: from.TopicPrefix, To: to,
+			Note: opts.Note, Consumer: opts.Consumer, Since: opts.Since, Until: opts.Until, Filter: opts.Filter,
 			Visit: func(m *verification.Message) error { return result.count(m, opts.Unhandled) },
 		}
 		result.Consumer, result.Doubts, err = job.Run(ctx)

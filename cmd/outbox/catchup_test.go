@@ -250,7 +250,7 @@ func TestCatchUpRefuses(t *testing.T) {
 	if _, err := os.Stat(missing); err == nil {
 		t.Error("the command has created the producer's file")
 	}
-	shows(t, ends(s, cli.ExitOK, strings.Fields("catch-up --since 1h --topic order"+from+to)).Err, "check --from, --topic and the times")
+	shows(t, ends(s, cli.ExitOK, strings.Fields("catch-up --since 1h --topic refunds"+from+to)).Err, "nothing to check")
 	g.handles("a1 a3 b1")
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
@@ -77,7 +78,7 @@ func TestVerifyFiltersAndVerdicts(t *testing.T) {
 	}
 	for _, flags := range []string{"--type other", "--header a=b", "--until 30m"} {
 		r := ends(g.operator, cli.ExitOK, g.line("verify", strings.Fields(flags)...), "0 published")
-		shows(t, r.Err, "no published message")
+		shows(t, r.Err, "nothing to check")
 	}
 	g.operator.Fails(cli.ExitUsage, "", g.line("verify", "--until", "2h"), "until")
 	g.operator.Fails(cli.ExitUsage, "", g.line("verify", "--state", "handled"), "use missing")
@@ -91,6 +92,34 @@ func TestVerifyFiltersAndVerdicts(t *testing.T) {
 	if v, _ := g.verified(exitNoVerdict); v.Verdict != "cannot know" || len(v.Summary.Doubts) == 0 || v.Messages == nil {
 		t.Errorf("after a purge, got %+v", v)
 	}
+}
+
+func TestAMistypedTopicProvesNothing(t *testing.T) {
+	t.Parallel()
+	g := newGap(t, cmdtest.Migrated(t), newBilling(t), "orders")
+	for _, command := range []string{"verify", "catch-up"} {
+		line := func(topic, options string) []string {
+			return []string{command, "--from", optionsOf(g.producer) + options, "--to", optionsOf(g.consumer), "--topic", topic, "--since", "1h"}
+		}
+		for _, topic := range []string{"ORDERS", "order", "orders ", "shop.orders", "refunds,orders", "orders.>", "ord*"} {
+			ends(g.operator, exitNoVerdict, line(topic, ""), "0 published", fmt.Sprintf(`DOUBT: the producer's log lacks the topic %q but has "orders"`, topic))
+		}
+		ends(g.operator, exitNoVerdict, line("preorders", "#topic_prefix=pre"), `but has "orders"`)
+		for _, topic := range []string{"refunds", "preorders", "orders2"} {
+			r := ends(g.operator, cli.ExitOK, line(topic, ""), "0 published")
+			shows(t, r.Err, fmt.Sprintf("nothing to check for %q", topic), `"mails", "orders"`)
+		}
+	}
+	// Another topic's messages do not hide the mistake.
+	ends(g.operator, cli.ExitFinding, g.line("verify", "--topic", "Mails"), `but has "mails"`)
+
+	// A name is right if the log has it outside the span.
+	g.send(g.consumer, "old.orders", "o1")
+	since := time.Now().Add(50 * time.Millisecond) // beyond the database's rounding
+	time.Sleep(100 * time.Millisecond)
+	g.send(g.consumer, "orders", "d1")
+	quiet := []string{"verify", "--from", optionsOf(g.producer), "--to", optionsOf(g.consumer), "--topic", "old.orders", "--since", since.Format(time.RFC3339Nano)}
+	shows(t, ends(g.operator, cli.ExitOK, quiet, "0 published").Err, `nothing to check for "old.orders"`, `"orders"`)
 }
 
 // The list is longer than a block, so it is printed before the counts are known.

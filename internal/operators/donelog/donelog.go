@@ -8,7 +8,7 @@
 //   - That clock, a move and partitions disturb the order of times and of pos. So a key's order is that of seq, which they all keep.
 //   - A purge, or a relay without a retention, leaves the log short. [Log.Horizon] says since when it is whole.
 //
-// walk.go lists the entries, and messages.go reads their content. Package sqlrepair has the statements.
+// walk.go lists the entries, messages.go reads their content, and topics.go notices a mistyped topic. Package sqlrepair has the statements.
 package donelog
 
 import (

@@ -44,11 +44,13 @@ type Message struct {
 type Job struct {
 	From, To     *outbox.Outbox
 	Topics       []string
+	TopicPrefix  string
 	Consumer     string
 	Since, Until time.Time
 	Filter       outbox.Filter
 	// Visit is called once for each message. It must not keep its argument.
 	Visit func(*Message) error
+	Note  func(string)
 }
 
 const (
@@ -63,6 +65,7 @@ type run struct {
 	*Job
 	log       *donelog.Log
 	selection *selection
+	census    *donelog.Census
 	fates     *reception.Fates
 	arrival   arrival
 
@@ -76,7 +79,7 @@ type run struct {
 
 // Run returns the consumer's name, and the reasons for which the states may not be the whole truth.
 func (j *Job) Run(ctx context.Context) (consumer string, doubts []string, err error) {
-	r := &run{Job: j, unknown: make(map[string]int)}
+	r := &run{Job: j, census: donelog.NewCensus(j.Topics, j.TopicPrefix), unknown: make(map[string]int)}
 	if err := r.open(ctx); err != nil {
 		return "", nil, err
 	}
@@ -151,6 +154,7 @@ func (r *run) walk(ctx context.Context, span donelog.Span) error {
 	go func() {
 		defer close(pages)
 		readErr = r.log.Walk(ctx, span, func(page []donelog.Entry) error {
+			r.census.Add(page)
 			page, err := r.selection.of(ctx, r.log, slices.DeleteFunc(page, func(e donelog.Entry) bool { return !e.Published }))
 			if err == nil {
 				pages <- page
@@ -283,6 +287,16 @@ func (r *run) stateOf(e *donelog.Entry, fate reception.Fate, replayed int64) (_ 
 
 // doubts returns the sentences for the result. Call it last, since a purge may pass the reader.
 func (r *run) doubts(ctx context.Context, span donelog.Span, unsettled int) (doubts []string, _ error) {
+	note, misnamed, err := r.census.Judge(ctx, r.log)
+	if err != nil {
+		return nil, r.ofProducer(err)
+	}
+	if note != "" && r.Note != nil {
+		r.Note(note)
+	}
+	if misnamed != "" {
+		doubts = append(doubts, misnamed)
+	}
 	horizon, err := r.log.Horizon(ctx)
 	if err != nil {
 		return nil, r.ofProducer(err)

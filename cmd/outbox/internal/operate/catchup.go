@@ -31,7 +31,8 @@ gets each such key from its first missing message to its newest. It then handles
 newer ones a second time, under new ids.
 
 It exits with 4 if messages may be missing that it cannot bring back, as when the
-producer has purged a part of the span. A dry run exits as the real one would.
+producer has purged a part of the span, or if a topic seems to be mistyped. A dry run
+exits as the real one would.
 
 The consumer's user needs the roles of operator, relay and consumer.` + scope.PairHelp,
 	Examples: `
@@ -100,6 +101,8 @@ func (c *catchUp) run(ctx context.Context, p *cli.Process) error {
 	opts.MaxPayload = cmp.Or(opts.MaxPayload, pair.Receive.MaxPayload)
 	// The keys are printed later, or a reader that stops would keep the receivers waiting.
 	opts.LeftKey = func(key string, missing int) { report.LeftKeys = append(report.LeftKeys, leftKey{key, missing}) }
+	var notes []string
+	opts.Note = func(note string) { notes = append(notes, note) }
 	p.Progress().Show("comparing …")
 	result, err := receive.CatchUp(ctx, pair.Producer, pair.Consumer.Outbox, opts)
 	p.Progress().Clear()
@@ -115,9 +118,7 @@ func (c *catchUp) run(ctx context.Context, p *cli.Process) error {
 	if result.Since.After(opts.Since) {
 		p.Tell("the span begins at the consumer's start, since it wants no older messages\n")
 	}
-	if result.Published == 0 {
-		p.Tell("%s\n", nothingPublished)
-	}
+	tellNotes(p, notes)
 	if c.asJSON {
 		err = cli.WriteJSON(p.Stdout, report)
 	} else {
@@ -126,7 +127,12 @@ func (c *catchUp) run(ctx context.Context, p *cli.Process) error {
 	return cmp.Or(err, verdictOf(result.Left > 0, len(report.Doubts) > 0))
 }
 
-const nothingPublished = "the producer has no published message of these topics in the span: check --from, --topic and the times"
+// tellNotes prints the notes of a comparison.
+func tellNotes(p *cli.Process, notes []string) {
+	for _, note := range notes {
+		p.Tell("%s\n", cli.Escaped(note))
+	}
+}
 
 // verdictOf returns the error for the exit code of a comparison. What is known to be wrong counts more than a doubt.
 func verdictOf(wrong, inDoubt bool) error {

@@ -35,7 +35,8 @@ only reads, and both outboxes may be in use.
 
 It exits with 0 only if each message is handled or ignored. It exits with 3 if one is
 missing, dead or discarded. Otherwise it exits with 4: some still wait, or it cannot
-know, as after a purge. It may wait some seconds for the consumer's receivers.
+know, as after a purge or if a topic seems to be mistyped. It may wait some seconds
+for the consumer's receivers.
 
 The consumer's user needs the operator's role.` + scope.PairHelp,
 	Examples: `
@@ -107,16 +108,20 @@ func (v *verify) run(ctx context.Context, p *cli.Process) error {
 	var result receive.VerifyResult
 	j := scope.Job{AsJSON: v.asJSON, List: []string{"ID", "STATE", "PUBLISHED AT", "TOPIC", "TYPE", "KEY"}}
 	j.Fill = func(ctx context.Context, p *cli.Process, o *database.Opened, l *scope.List) (_ scope.Reply, err error) {
-		if result, err = receive.Verify(ctx, pair.Producer, o.Outbox, v.listing(ctx, p, l)); err != nil {
+		var notes []string
+		opts := v.listing(ctx, p, l)
+		opts.Note = func(note string) { notes = append(notes, note) }
+		if result, err = receive.Verify(ctx, pair.Producer, o.Outbox, opts); err != nil {
 			return scope.Reply{}, o.SuggestPrefix(ctx, err)
 		}
 		l.Fields["verdict"], l.Fields["summary"] = result.Verdict(), verifySummary{
 			result.Consumer, result.Published, result.Handled, result.Ignored, result.Dead, result.Discarded, result.Waiting, result.Missing, result.Unknown,
 			result.BeforeStart, append([]string{}, result.Doubts...),
 		}
-		if result.Published+result.BeforeStart == 0 {
-			p.Tell("%s, and any filter\n", nothingPublished)
+		if result.Published+result.BeforeStart == 0 && len(notes) == 0 {
+			notes = append(notes, "there is nothing to check: no published message matches the filter")
 		}
+		tellNotes(p, notes)
 		return scope.Reply{Text: v.text(result, pair, l.Len() > 0)}, nil
 	}
 	if err := j.RunOn(ctx, p, pair.Consumer); err != nil {
