@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"time"
 
@@ -30,7 +31,11 @@ var verifyCountsEveryFate = Scenario{
 		lost := l.ship("lost")
 		l.shift(-10*time.Minute, lost...)
 		l.countNone()
-		want.Published, want.Missing = 5, 1
+		want.Published, want.Unknown = 5, 1
+		l.expectVerdict("with a message that is older than the consumer", receive.CannotKnow, want)
+		l.ageConsumer()
+		l.countNone()
+		want.Missing, want.Unknown = 1, 0
 		l.expectVerdict("with a lost message", receive.NotHandled, want)
 		l.expectCatchUp("with a lost message", receive.CatchUpOptions{}, receive.CatchUpResult{Published: 5, Filled: 1})
 		want.Missing, want.Waiting = 0, 1
@@ -94,6 +99,18 @@ var verifyAwaitsArrival = Scenario{
 		in.finish()
 		l.expectAllHandled("after its arrival", 2)
 	},
+}
+
+// ageConsumer moves the consumer's first run back to the beginning of the span.
+func (l *link) ageConsumer() {
+	reports, err := l.to.Receivers(l.t.ctx)
+	l.t.must(err, "read the receivers")
+	for _, s := range reports {
+		s.Since = l.since
+		text, err := json.Marshal(s)
+		l.t.must(err, "encode a report")
+		l.t.must(l.to.Store().Report(l.t.ctx, l.to.DB(), s.Owner, string(text), time.Hour), "store a report")
+	}
 }
 
 // countNone runs the consumer, whose source finds that the broker has nothing for it.

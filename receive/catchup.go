@@ -133,8 +133,12 @@ func (c *comparison) runAsOperator(ctx context.Context) error {
 func (c *comparison) remark(ctx context.Context) error {
 	note, misnamed, err := c.census.Judge(ctx, c.log)
 	c.result.misnamed = misnamed
-	if note != "" && c.opts.Note != nil {
+	if c.opts.Note != nil && note != "" {
 		c.opts.Note(note)
+	}
+	if c.opts.Note != nil && c.older > 0 {
+		c.opts.Note(fmt.Sprintf("%d of the missing messages are from before the consumer's first run at %s: to leave those out, begin the span there",
+			c.older, c.firstRun.UTC().Format(time.RFC3339Nano)))
 	}
 	return c.from.wrap(err)
 }
@@ -152,7 +156,7 @@ func (r *Receiver) checkCatchUp(ctx context.Context, from *Producer, since time.
 		return r.wrap("read the consumer", err)
 	}
 	if c.Handlers == "" && !hasReceived(c.Reports) {
-		return fmt.Errorf("%w: no consumer has run on the outbox %q: name the consumer's tables, and start a new consumer once", outbox.ErrInvalid, r.outbox.Tables().Prefix)
+		return fmt.Errorf("%w: no consumer has run on the outbox %q: check that producer and consumer are not swapped, name the consumer's tables, and start a new consumer once", outbox.ErrInvalid, r.outbox.Tables().Prefix)
 	}
 	if err := r.checkOther(ctx, from.Outbox); errors.Is(err, errItself) {
 		return fmt.Errorf("%w: the producer's outbox is the consumer's own: name the outbox that has sent the messages", outbox.ErrInvalid)

@@ -28,6 +28,9 @@ type comparison struct {
 	forgotten int64 // the inbox may lack the messages before this time
 	unkept    int64 // see [donelog.Horizon]
 
+	firstRun time.Time // see [reception.Consumer.FirstRun]
+	older    int       // the missing messages from before it
+
 	keyed    *spool.Spool[logged] // by key, and in each key's order
 	affected map[string]bool      // the keys that lack a message of the span
 	steps    *spool.Spool[step]
@@ -122,6 +125,9 @@ func (c *comparison) learn(ctx context.Context) error {
 	if err == nil {
 		c.revisions, err = c.consumer.UsesRevisions(ctx)
 	}
+	if err == nil {
+		c.firstRun, err = c.consumer.FirstRun(ctx)
+	}
 	c.unkept, c.forgotten = horizon.Unkept, c.log.Opened-memory.Microseconds()
 	return c.r.wrap("read the inbox", err)
 }
@@ -186,6 +192,9 @@ func (c *comparison) noteDone(ctx context.Context, page []donelog.Entry, ifLacke
 			need = ifLacked
 		case ifLacked == missing:
 			c.result.Forgotten++
+		}
+		if need == missing && c.log.Latest(e.At).Before(c.firstRun) {
+			c.older++
 		}
 		c.note(e, need)
 	}

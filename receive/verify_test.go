@@ -351,6 +351,39 @@ type push struct{ receive.Source }
 
 func (push) Receive(ctx context.Context, _ receive.Sink) error { <-ctx.Done(); return ctx.Err() }
 
+// The broker had dropped a message before the consumer first ran. A catch-up for the whole span would send an old mail.
+func TestVerifyCallsNothingMissingThatIsOlderThanTheConsumer(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a := &audit{p: newShipper(t), opts: receive.VerifyOptions{Since: time.Now()}}
+		a.p.ship("dropped")
+		kept := a.p.ship("kept")
+		time.Sleep(time.Hour)
+		a.fixture = start(t, receive.Config{})
+		a.addHandlers(consumer.Config{})
+		time.Sleep(time.Second)
+		a.store(kept...)
+		a.handle()
+		a.p.ship("lost")
+		a.caughtUp()
+		v := a.want(receive.NotHandled, 1, "dropped:unknown lost:missing", "before the consumer's first run")
+
+		var notes []string
+		opts := receive.CatchUpOptions{Since: a.opts.Since, DryRun: true, Note: func(note string) { notes = append(notes, note) }}
+		_, err := receive.CatchUp(t.Context(), a.p.producer(), a.o, opts)
+		a.must(err)
+		opts.Since, opts.DryRun, opts.Who = v.FirstRun, false, "ann"
+		_, err = receive.CatchUp(t.Context(), a.p.producer(), a.o, opts)
+		a.must(err)
+		if len(notes) != 1 || !strings.HasPrefix(notes[0], "1 of the missing messages are from before") {
+			t.Errorf("got the notes %q, want one from the dry run", notes)
+		}
+		a.handle()
+		a.want(receive.CannotKnow, 2, "dropped:unknown", "before the consumer's first run")
+		a.opts.Since = v.FirstRun
+		a.want(receive.AllHandled, 1, "")
+	})
+}
+
 func TestVerifyFindsTheGapOfARestore(t *testing.T) {
 	verifyTest(t, "behind a queue", func(a *audit) {
 		a.store(a.p.ship("kept")...)

@@ -102,7 +102,7 @@ func (f *Fates) openInbox(ctx context.Context) (err error) {
 		case err != nil:
 			return err
 		case len(names) == 0:
-			return fmt.Errorf("%w: no consumer has run on the outbox %q: name the consumer's tables, and start a new consumer once", outbox.ErrInvalid, prefix)
+			return fmt.Errorf("%w: no consumer has run on the outbox %q: check that producer and consumer are not swapped, name the consumer's tables, and start a new consumer once", outbox.ErrInvalid, prefix)
 		case len(names) > 1:
 			return &outbox.InvalidError{Field: "consumer", Reason: fmt.Sprintf("is required, because the inbox serves several, such as %q and %q", names[0], names[1])}
 		}

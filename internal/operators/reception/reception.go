@@ -71,6 +71,25 @@ func (c *Consumer) Start() (start time.Time) {
 	return start
 }
 
+// FirstRun returns when the consumer first read from a source. What the broker had dropped by then, or had no queue for, was
+// never on its way. It is zero if that is unknown, or if the consumer has a start, which says what it wants.
+func (c *Consumer) FirstRun(ctx context.Context) (first time.Time, _ error) {
+	for i := range c.Reports {
+		s := &c.Reports[i]
+		if s.Since.IsZero() || s.Source == "" || !s.Start.IsZero() {
+			return time.Time{}, nil
+		}
+		if first.IsZero() || s.Since.Before(first) {
+			first = s.Since
+		}
+	}
+	oldest, err := c.tables.OldestRecord(ctx) // the reports of an earlier source do not stay
+	if at := time.UnixMicro(oldest.V); oldest.Valid && at.Before(first) {
+		first = at
+	}
+	return first, err
+}
+
 // Has reports which of the messages the consumer has stored, now or earlier.
 func (c *Consumer) Has(ctx context.Context, ids [][16]byte) (map[[16]byte]bool, error) {
 	has := make(map[[16]byte]bool, len(ids))

@@ -38,6 +38,8 @@ const (
 type Message struct {
 	*donelog.Entry
 	State State
+	// FirstRun is the consumer's, if the message is unknown and older than that.
+	FirstRun time.Time
 }
 
 // A Job is one verification. Package receive describes its fields.
@@ -72,6 +74,8 @@ type run struct {
 	start     int64 // the consumer wants nothing from before
 	forgotten int64 // the inbox may lack the messages from before
 	hasEarly  bool  // the consumer has a message from before its start
+
+	firstRun time.Time // by our clock; see [reception.Consumer.FirstRun]
 
 	reportWait, handlerWait time.Duration  // spent so far
 	unknown                 map[string]int // by reason
@@ -118,6 +122,9 @@ func (r *run) open(ctx context.Context) (err error) {
 	r.start = r.log.From(r.fates.Start())
 	if r.fates.InboxOnly {
 		return nil
+	}
+	if r.firstRun, err = r.fates.FirstRun(ctx); err != nil {
+		return r.ofConsumer(err)
 	}
 	memory, err := r.fates.Memory(ctx)
 	r.forgotten = r.log.Opened - memory.Microseconds()
@@ -202,7 +209,10 @@ func (r *run) judge(ctx context.Context, page []donelog.Entry) error {
 					r.unknown[doubt]++
 				}
 				r.hasEarly = r.hasEarly || e.At < r.start && state != BeforeStart
-				m = Message{e, state}
+				m = Message{Entry: e, State: state}
+				if state == Unknown && r.log.Latest(e.At).Before(r.firstRun) {
+					m.FirstRun = r.firstRun
+				}
 				if err := r.Visit(&m); err != nil {
 					return err
 				}
@@ -255,7 +265,7 @@ func (r *run) wait(ctx context.Context, pause time.Duration, forReport, forHandl
 }
 
 // stateOf returns a message's state, and the reason if that is unknown.
-func (r *run) stateOf(e *donelog.Entry, fate reception.Fate, replayed int64) (_ State, doubt string) {
+func (r *run) stateOf(e *donelog.Entry, fate reception.Fate, replayed int64) (State, string) {
 	const forgotten = "messages that are older than the consumer's inbox, and may have been handled"
 	switch fate {
 	case reception.Handled:
@@ -282,7 +292,13 @@ func (r *run) stateOf(e *donelog.Entry, fate reception.Fate, replayed int64) (_ 
 	case e.At < r.forgotten:
 		return Unknown, forgotten
 	}
-	return r.arrival.stateOf(r.log.Latest(max(e.At, replayed)))
+	published := r.log.Latest(max(e.At, replayed))
+	state, doubt := r.arrival.stateOf(published)
+	if state == Missing && published.Before(r.firstRun) { // a restore of an empty database looks the same
+		return Unknown, "messages from before the consumer's first run at " + r.firstRun.UTC().Format(time.RFC3339Nano) +
+			", which it may never have been meant to get (begin the span there, or catch up if it needs them)"
+	}
+	return state, doubt
 }
 
 // doubts returns the sentences for the result. Call it last, since a purge may pass the reader.

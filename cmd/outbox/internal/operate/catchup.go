@@ -21,9 +21,12 @@ var CatchUp = cli.Command{
 	Keywords: "catchup backfill recover fill mend",
 	Help: `
 Reads what a producer has published, and stores what one consumer lacks in that
-consumer's outbox. No other consumer gets anything, and nothing comes from before the
-consumer's start. The consumer may keep running: its receivers wait meanwhile. After
-an interruption, run the command again. It stores nothing twice.
+consumer's outbox. No other consumer gets anything. The consumer may keep running: its
+receivers wait meanwhile. After an interruption, run the command again. It stores
+nothing twice.
+
+Nothing comes from before the consumer's --start. Without one, it also gets messages
+from before its first run, if --since reaches back so far. A dry run counts those.
 
 No key goes back to an older state. If the consumer has a newer message of a key, the
 command leaves that key alone, lists it, and exits with 3. With --again, the consumer

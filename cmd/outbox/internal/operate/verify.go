@@ -157,7 +157,8 @@ func (v *verify) text(result receive.VerifyResult, pair *scope.Pair, listed bool
 		text.WriteString("Not counted: " + cli.Messages(result.BeforeStart) + " from before the consumer's start.\n")
 	}
 	if result.Missing > 0 {
-		text.WriteString("To get the missing ones, run " + pair.Command("catch-up", sinceFlag(v.opts.Since)).String() + "\n")
+		since := cmp.Or(result.FirstRun, v.opts.Since) // the consumer may not want older ones
+		text.WriteString("To get the missing ones, run " + pair.Command("catch-up", sinceFlag(since)).String() + "\n")
 	}
 	if result.Waiting > 0 && result.Verdict() == receive.CannotKnow {
 		text.WriteString("Some still wait: verify again later.\n")
