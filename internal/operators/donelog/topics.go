@@ -81,7 +81,7 @@ func (c *Census) Judge(ctx context.Context, l *Log) (note, doubt string, _ error
 	if len(c.unseen) == 0 {
 		return "", "", nil
 	}
-	note = "there is nothing to check for " + quoted(c.unseen) + ": the producer has published "
+	note = "there is nothing to check for " + quoted(c.unseen) + ": the producer's log has "
 	switch {
 	case len(c.others) > mostOthers:
 		note += "other topics in the span, such as " + quoted(c.others[:mostOthers])
