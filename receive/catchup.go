@@ -163,6 +163,9 @@ func (r *Receiver) checkCatchUp(ctx context.Context, from *Producer, since time.
 	} else if err != nil {
 		return err
 	}
+	if err := reception.RefuseAsProducer(ctx, from.Outbox); err != nil {
+		return from.wrap(err)
+	}
 	return r.identify(ctx)
 }
 

@@ -52,7 +52,7 @@ func (p *Producer) event(row *dialect.Row) (event, bool) {
 
 // wrap says that an error comes from p's database, unless it names its operation already.
 func (p *Producer) wrap(err error) error {
-	if _, wrapped := errors.AsType[*outbox.Error](err); wrapped || err == nil {
+	if _, wrapped := errors.AsType[*outbox.Error](err); wrapped || err == nil || errors.Is(err, outbox.ErrInvalid) {
 		return err
 	}
 	d := p.Outbox.Dialect()

@@ -577,6 +577,20 @@ func TestVerifyWithOnlyAnInbox(t *testing.T) {
 }
 
 func TestVerifyRefuses(t *testing.T) {
+	verifyTest(t, "a consumer as the producer", func(a *audit) {
+		a.store(a.p.ship("k")...)
+		a.handle()
+		mailer := start(a.t, receive.Config{})
+		mailer.join()
+		from := receive.Producer{Outbox: a.o, Topics: []string{"steps"}}
+		_, itself := receive.Verify(a.t.Context(), from, a.o, a.opts)
+		_, other := receive.CatchUp(a.t.Context(), from, mailer.o, receive.CatchUpOptions{Since: a.opts.Since, DryRun: true})
+		for _, err := range []error{itself, other} {
+			if !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), "belongs to the consumer") {
+				a.t.Errorf("got %v, want a refusal", err)
+			}
+		}
+	})
 	verifyTest(t, "each", func(a *audit) {
 		try := func(want string, from receive.Producer, to *outbox.Outbox, opts receive.VerifyOptions) {
 			a.t.Helper()

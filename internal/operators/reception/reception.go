@@ -5,6 +5,7 @@ package reception
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -50,6 +51,16 @@ func Open(ctx context.Context, o *outbox.Outbox) (*Consumer, error) {
 		c.addNames(reports[i].Consumer)
 	}
 	return c, nil
+}
+
+// RefuseAsProducer returns an error if handlers serve an outbox. Its done table then has what one consumer has got, which
+// says nothing about what was published.
+func RefuseAsProducer(ctx context.Context, o *outbox.Outbox) error {
+	state, err := control.Read(ctx, engine.Of(o).Store, o.DB())
+	if name := state.Handlers.Consumer; err == nil && name != "" {
+		return fmt.Errorf("%w: the producer's outbox belongs to the consumer %q, and publishes nothing: name the outbox that has sent the messages", outbox.ErrInvalid, name)
+	}
+	return err
 }
 
 func (c *Consumer) addNames(names ...string) {

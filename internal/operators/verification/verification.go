@@ -119,6 +119,9 @@ func (r *run) open(ctx context.Context) (err error) {
 	if r.fates, err = reception.OpenFates(ctx, r.To, r.Consumer); err != nil {
 		return r.ofConsumer(err)
 	}
+	if err := reception.RefuseAsProducer(ctx, r.From); err != nil {
+		return r.ofProducer(err)
+	}
 	r.start = r.log.From(r.fates.Start())
 	if r.fates.InboxOnly {
 		return nil
