@@ -76,6 +76,8 @@ linters:
         # Weak random numbers are for jitter and for tests that name their seed; ids and
         # passwords come from crypto/rand.
         - G404
+        # G407 takes the nil nonce of cipher.NewGCMWithRandomNonce for a constant.
+        - G407
 
     gocritic:
       disabled-checks:

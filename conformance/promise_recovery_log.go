@@ -84,7 +84,7 @@ var logAwaitsSettles = Scenario{
 	lanes: 2,
 	run: func(t *trial) {
 		l := t.link()
-		published := l.send(l.next(slices.Repeat([]string{keyInLane(0, 2), keyInLane(1, 2)}, 3)...)...)
+		published := l.send(l.next(slices.Repeat([]string{keyInLane(0), keyInLane(1)}, 3)...)...)
 		late, other := l.claim(0), l.claim(1)
 		settle := func(ctx context.Context, lease dialect.Lease, rows []dialect.Ref) error {
 			return refused(t.store().Settle(ctx, t.db, lease, longTime, dialect.Settlement{Archive: true, Published: rows}))
@@ -137,7 +137,7 @@ var logAwaitsSettles = Scenario{
 		t.expectEntries("after a late settle, the log", done, published)
 
 		// A relay stalls in its settle until its lease is over.
-		unsettled := l.send(l.next(keyInLane(0, 2), keyInLane(0, 2))...)
+		unsettled := l.send(l.next(keyInLane(0), keyInLane(0))...)
 		late, lateRows = l.claim(0), l.ready(0)
 		t.endLease(late)
 		t.pass(time.Millisecond)
@@ -176,10 +176,10 @@ func (t *trial) settleSlowly(lease dialect.Lease, rows []dialect.Ref) (commit fu
 	}
 }
 
-// keyInLane returns a key that belongs to a lane.
-func keyInLane(lane, lanes int) string {
+// keyInLane returns a key that belongs to one of two lanes.
+func keyInLane(lane int) string {
 	key := "k"
-	for dialect.LaneOfKey(dialect.KeyHash(key), lanes) != lane {
+	for dialect.LaneOfKey(dialect.KeyHash(key), 2) != lane {
 		key += "k"
 	}
 	return key

@@ -20,15 +20,15 @@ func (*store) Privileges(role string) []dialect.Privilege {
 
 // quoteGrantee quotes NAME or USER@HOST. The host follows the last @, because a user's name may have one too.
 func quoteGrantee(name string) (string, error) {
-	at := strings.LastIndex(name, "@")
-	if at < 0 {
+	user, host, hasHost := strings.CutLast(name, "@")
+	if !hasHost {
 		return quoteAccountPart(name, 128)
 	}
-	user, err := quoteAccountPart(name[:at], 128) // MariaDB's limit; MySQL itself refuses more than 32 characters
+	user, err := quoteAccountPart(user, 128) // MariaDB's limit; MySQL itself refuses more than 32 characters
 	if err != nil {
 		return "", fmt.Errorf("has a user that %w", err)
 	}
-	host, err := quoteAccountPart(name[at+1:], 255)
+	host, err = quoteAccountPart(host, 255)
 	if err != nil {
 		return "", fmt.Errorf("has a host that %w", err)
 	}

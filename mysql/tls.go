@@ -34,7 +34,7 @@ func trust(config *mysql.Config, options url.Values) error {
 	config.TLS = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12} // the driver adds the server's name
 	if !verifiesHost {
 		// Package tls cannot skip the name alone, so replace its whole check.
-		config.TLS.InsecureSkipVerify = true
+		config.TLS.InsecureSkipVerify = true //nolint:gosec // VerifyConnection checks the chain
 		config.TLS.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(s.PeerCertificates, roots) }
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -171,14 +172,14 @@ func (r *Receiver) checkCatchUp(ctx context.Context, from *Producer, since time.
 
 // catchUpFlags formats a catch-up for the audit log.
 func catchUpFlags(from *Producer, opts CatchUpOptions) string {
-	flags := "--since " + opts.Since.UTC().Format(time.RFC3339Nano)
+	flags := []string{"--since", opts.Since.UTC().Format(time.RFC3339Nano)}
 	for _, topic := range from.Topics {
-		flags += " --topic " + shell.Quote(topic)
+		flags = append(flags, "--topic", shell.Quote(topic))
 	}
 	if opts.Again {
-		flags += " --again"
+		flags = append(flags, "--again")
 	}
-	return fmt.Sprintf("%s (from the outbox %s on %s)", flags, from.Outbox.Tables().Prefix, from.Outbox.Dialect().Name())
+	return fmt.Sprintf("%s (from the outbox %s on %s)", strings.Join(flags, " "), from.Outbox.Tables().Prefix, from.Outbox.Dialect().Name())
 }
 
 // run compares the consumer with the producer's log, and stores what it lacks. Without a hold, it only counts.

@@ -108,7 +108,7 @@ func (p *Publisher) lock(ctx context.Context) (f *os.File, unlock func(), err er
 		case err = <-locked:
 		case <-ctx.Done():
 			go func() {
-				<-locked
+				<-locked //nolint:errcheck // nobody waits for the lock any more
 				unlock()
 			}()
 			return nil, nil, waited(ctx)

@@ -180,7 +180,7 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 }
 
 // A server that rewinds its durables leaves a consumer without a position no trace of the failure.
-func testPowerFailure(t *testing.T, b *natstest.Server, rewinds bool) { //nolint:thelper // it is the test
+func testPowerFailure(t *testing.T, b *natstest.Server, rewinds bool) {
 	const passed = "has passed messages"
 	wantCut := func(s *shop, m *memory) {
 		s.t.Helper()

@@ -2,6 +2,7 @@ package donelog
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -12,9 +13,7 @@ func (l *Log) Sizes(ctx context.Context, ids [][16]byte) (map[[16]byte]int, erro
 	sizes := make(map[[16]byte]int, len(ids))
 	return sizes, l.lookUp(ctx, ids, func(ctx context.Context, part [][16]byte) error {
 		found, err := l.tables.Sizes(ctx, dialect.DoneTable, part)
-		for id, size := range found {
-			sizes[id] = size
-		}
+		maps.Copy(sizes, found)
 		return err
 	})
 }

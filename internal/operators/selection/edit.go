@@ -46,7 +46,7 @@ func stepsOf[T any](list []T, size func(T) int) (steps [][]T) {
 			}
 		}
 	}
-	for step := range Steps(items, size) {
+	for step := range Steps(items, size) { //nolint:errcheck // a list yields no error
 		steps = append(steps, step)
 	}
 	return steps

@@ -8,7 +8,7 @@ import (
 	"modernc.org/sqlite"
 )
 
-func init() {
+func init() { //nolint:gochecknoinits // it must precede every connection
 	sqlite.MustRegisterScalarFunction("unixepoch", 1, func(*sqlite.FunctionContext, []driver.Value) (driver.Value, error) {
 		return float64(time.Now().UnixMilli()) / 1000, nil
 	})

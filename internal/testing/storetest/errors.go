@@ -236,7 +236,7 @@ func (f *Fixture) CheckCancelled(busy string) {
 	published := dialect.Settlement{Published: f.Refs(Key(0) + ".ready")}
 	for name, write := range map[string]func(ctx context.Context) (any, error){
 		"Extend":  func(ctx context.Context) (any, error) { return f.Store.Extend(ctx, f.DB, lease, 2*time.Hour) },
-		"Release": func(ctx context.Context) (any, error) { return nil, f.Store.Release(ctx, f.DB, lease) }, //nolint:unparam // the table sets the type
+		"Release": func(ctx context.Context) (any, error) { return nil, f.Store.Release(ctx, f.DB, lease) },
 		"Settle":  func(ctx context.Context) (any, error) { return f.Store.Settle(ctx, f.DB, lease, time.Hour, published) },
 		"Discard": func(ctx context.Context) (any, error) {
 			return f.Store.Discard(ctx, f.DB, dialect.Filter{All: true}, 9)

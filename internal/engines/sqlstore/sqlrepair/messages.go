@@ -46,6 +46,7 @@ func (t *Tables) Messages(ctx context.Context, table dialect.Table, ids [][16]by
 		standing, dueIn = "t.attempts, "+e.State+", t.reason", e.Micros("t.available_at")+" - "+e.Micros(e.Now)
 	case dialect.ReadyTable:
 		pos, standing = "0", "0, '"+dialect.Ready+"', NULL"
+	default: // the done table
 	}
 	query, args := t.byIDs(table, ids, strings.Join([]string{
 		e.ID, "t.lane", pos, "t.seq", "t.replay", "t.revision", standing, "t.topic", "t.type", e.Key, "t.key_hash",
