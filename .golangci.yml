@@ -79,6 +79,11 @@ linters:
         # G407 takes the nil nonce of cipher.NewGCMWithRandomNonce for a constant.
         - G407
 
+    modernize:
+      disable:
+        # An embedded type's name says which fields belong together.
+        - embedlit
+
     gocritic:
       disabled-checks:
         # os.Exit after defer, in main only, where the process ends anyway.
@@ -141,3 +146,6 @@ formatters:
       local-prefixes: [github.com/outbox-suite/outbox]
     gofumpt:
       module-path: github.com/outbox-suite/outbox
+
+issues:
+  max-same-issues: 0

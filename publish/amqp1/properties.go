@@ -9,8 +9,6 @@ import (
 )
 
 // properties holds the properties that headers can set. They are spelled as in package rabbitmq, so that a message suits both.
-//
-//nolint:unparam // the map sets the signature
 var properties = event.Properties[amqp.MessageProperties]{
 	"content_encoding": func(p *amqp.MessageProperties, value string) error {
 		if !isSymbol(value) {

@@ -6,6 +6,8 @@ import (
 )
 
 // testLogCost checks that a page of the log costs the same, however many rows come before and after it.
+//
+//nolint:contextcheck // the fixture has the context
 func testLogCost(f *Fixture) {
 	ctx, conn, lease := f.Context(), f.metered(), f.Claim(1, "me")
 	tables := sqlrepair.New(f.Resolved().SQL(), conn)

@@ -201,7 +201,7 @@ func TestPositions(t *testing.T) {
 		"{}\n{} {}\n{}": "lines 1-1, objects 1-2, objects 1-3, objects 1-4",
 	} {
 		var got []string
-		for m := range Messages(strings.NewReader(text), testLimit) { //nolint:errcheck // a refused message has a position too
+		for m := range Messages(strings.NewReader(text), testLimit) { //nolint:errcheck // only the positions matter
 			got = append(got, m.At.From(Position{}))
 		}
 		if strings.Join(got, ", ") != want {
