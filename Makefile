@@ -54,7 +54,7 @@ conformance: ## the conformance suite at full size on every engine that is there
 # The linter is built here, because one from an older Go cannot read this code. Its cache holds
 # absolute paths, so each folder has its own.
 LINT_VERSION := 2.16.0
-LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINT_VERSION)
+LINT := go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINT_VERSION)
 LINTED := . test internal/testing/behavior/services
 lint: export GOLANGCI_LINT_CACHE = $(shell go env GOCACHE)/outbox-lint$(CURDIR)
 lint: ## all linters, go vet among them

@@ -20,8 +20,8 @@ import (
 
 // clockSkew simulates a program whose clock is an hour off, by shifting every instant it
 // reads from the database. It also checks that no statement's arguments carry the
-// program's time. A relay's confirmation may carry the very instant that the database's clock has
-// given it. Replays are left out, because they pass the database's own instants back.
+// program's time. A relay's confirmation and a purge's mark may carry what the database's clock has
+// given them. Replays are left out, because they pass the database's own instants back.
 var clockSkew = Scenario{
 	Name:    "Relay/ClockSkew",
 	Promise: "leases, delays, retries and ages follow the database's clock, whatever the clock of the program says",
@@ -156,6 +156,23 @@ func (s shiftedStore) Clock(ctx context.Context, db dialect.DB) (time.Time, erro
 	return now, err
 }
 
+// markKey is the context key of a write whose instants are known to come from the database's clock.
+type markKey struct{}
+
+// Swap implements [dialect.Controller]. A purge's mark is an instant, which must be nearer to the shifted clock than to the program's.
+func (s shiftedStore) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.Entry) (bool, error) {
+	if e.Name == "purged" {
+		now, err := s.Store.Clock(ctx, db)
+		if err != nil {
+			return false, err
+		}
+		if now.Add(s.by).Sub(time.UnixMicro(e.Number)).Abs() < s.by.Abs()/2 {
+			ctx = context.WithValue(ctx, markKey{}, true)
+		}
+	}
+	return s.Store.Swap(ctx, db, old, e)
+}
+
 // Ready implements [dialect.Turn].
 func (s shiftedStore) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
 	return s.shift(s.Store.Ready(ctx, db, lane, after, limit))
@@ -213,6 +230,9 @@ func (l *instantFinder) withoutAllowed(v any) any {
 
 // look is a hook that runs before each statement.
 func (l *instantFinder) look(s sqlhook.Statement) error {
+	if s.Ctx.Value(markKey{}) != nil {
+		return nil
+	}
 	if read, ok := s.Ctx.Value(purgeKey{}).(*bool); ok {
 		if *read && s.Kind == "exec" {
 			return nil

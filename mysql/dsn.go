@@ -29,10 +29,12 @@ var driverForm = regexp.MustCompile(`(?s)^(?:.*(?:\)|@|@tcp|@unix)|tcp|unix|)/[^
 const (
 	hostOption = "verify_host"
 	killOption = "kill_abandoned"
+	// interpolateOption is the driver's, but each connection decides whether it is safe.
+	interpolateOption = "interpolateParams"
 )
 
 // ownOptions are the options that the driver must not see.
-var ownOptions = []string{login.PasswordFile, login.DialAddress, "ca", hostOption, killOption}
+var ownOptions = []string{login.PasswordFile, login.DialAddress, "ca", hostOption, killOption, interpolateOption}
 
 // isOn returns the value of an option that is true by default.
 func isOn(options url.Values, name string) (bool, error) {

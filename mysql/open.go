@@ -80,8 +80,10 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 	if !options.Has("maxAllowedPacket") {
 		config.MaxAllowedPacket = 0
 	}
-	interpolate := config.InterpolateParams || !options.Has("interpolateParams")
-	config.InterpolateParams = false // until a connection has named its character set
+	interpolate, err := isOn(options, interpolateOption)
+	if err != nil {
+		return nil, err
+	}
 	for _, v := range sessionLimits {
 		if !options.Has(v.name) {
 			if config.Params == nil {

@@ -40,7 +40,7 @@ func TestEveryFlagRepeated(t *testing.T) {
 
 // validValues returns the samples that a flag accepts.
 func validValues(c cli.Command, name string) (values []string) {
-	samples := "1 1h a=1 b=2 a.md a.json dead retry published expired day hold now info text 2020-01-31T15:04:05Z " + someID + " 1" + someID[1:]
+	samples := "1 1h a=1 b=2 a.md a.json dead retry missing published expired day hold now info text 2020-01-31T15:04:05Z " + someID + " 1" + someID[1:]
 	for value := range strings.FieldsSeq(samples) {
 		if fs, _ := c.Flags(); fs.Set(name, value) == nil {
 			values = append(values, value)

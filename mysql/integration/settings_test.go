@@ -41,6 +41,11 @@ func (f *fixture) ownPool(options string) *sql.DB {
 	return db
 }
 
+// interpolating chooses a character set as a server's settings would. The driver itself refuses an unsafe one in the option charset.
+func interpolating(charset string) string {
+	return "interpolateParams=true&character_set_client=" + charset + "&character_set_connection=" + charset
+}
+
 func TestSettingsThatAreRefused(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		binary := "is binary"
@@ -50,9 +55,9 @@ func TestSettingsThatAreRefused(t *testing.T) {
 		for options, problem := range map[string]string{
 			"charset=gbk&character_set_results=NULL":                 "",
 			"charset=latin1&interpolateParams=true":                  "",
-			"charset=gbk&interpolateParams=true":                     "SQL injection",
-			"charset=sjis&interpolateParams=true":                    "SQL injection",
-			"charset=big5&interpolateParams=true":                    "SQL injection",
+			interpolating("gbk"):                                     "SQL injection",
+			interpolating("sjis"):                                    "SQL injection",
+			interpolating("big5"):                                    "SQL injection",
 			"character_set_connection=latin1":                        "character_set_connection is latin1",
 			"character_set_connection=utf8mb3":                       "character_set_connection is utf8",
 			"character_set_client=latin1":                            "character_set_client is latin1",

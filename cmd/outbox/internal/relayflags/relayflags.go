@@ -138,7 +138,7 @@ const (
 func (c *Flags) DefineReceive(fs *flag.FlagSet) {
 	c.Target.Flags(fs)
 	c.defineReceiver(fs)
-	cli.ListFlag(fs, "producer", "the `DSN` of a producer's outbox, with #topics=, to mend a loss from; repeat it for each producer; default: OUTBOX_PRODUCER", func(url string) error {
+	cli.ListFlag(fs, "producer", "the `DSN` of a producer's outbox, with #topics=, to mend a loss from; may be repeated; default: OUTBOX_PRODUCER", func(url string) error {
 		if url == "" {
 			return errors.New("it is empty: give a database")
 		}

@@ -48,7 +48,9 @@ type PairFlags struct {
 func (f *PairFlags) Define(fs *flag.FlagSet) {
 	f.scope.Flags(fs)
 	fs.Lookup("config").Usage = "the shop `file` that has the names of --from and --to; default: OUTBOX_CONFIG"
-	fs.Lookup("outbox").Usage = "the consumer's `name` in the shop file, in place of --to"
+	name := fs.Lookup("outbox")
+	name.Usage = "the consumer's `name` in the shop file, in place of --to"
+	name.Value = struct{ flag.Value }{name.Value} // no longer a list, so a second value is refused
 	fs.Func("from", "the `producer`: a DSN or a name; for a DSN prefer OUTBOX_PRODUCER, which the process list does not show", database.SetDSN(&f.from))
 	fs.Func("to", "the `consumer`: a DSN or a name; default: the outbox of OUTBOX_DSN", database.SetDSN(&f.to))
 	cli.ListFlag(fs, "topic", "a `topic` that the consumer gets, as the producer names it; may be repeated", func(topic string) error {
