@@ -63,9 +63,9 @@ func (a array[T]) Value() (driver.Value, error) {
 	return string(text), err
 }
 
-// statement fills the table names into a statement. pgdriver substitutes arguments itself and recognizes neither
-// comments nor quoted names, so an apostrophe or a $1 in either would mislead it. statement therefore drops the
-// comments and escapes such names.
+// statement fills the table names into a statement. pgdriver substitutes arguments itself and recognizes no quoted
+// names, nor comments before its version 1.3, so an apostrophe, a $1 or a -- in either could mislead it.
+// statement therefore drops the comments and escapes such names.
 func statement(text string, t dialect.Tables) string {
 	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool {
 		return strings.HasPrefix(strings.TrimLeft(line, " "), "--")
@@ -85,15 +85,15 @@ func regclass(name string) string { return "E'" + literalEscapes.Replace(name) +
 
 var literalEscapes = strings.NewReplacer(`\`, `\x5c`, `'`, `\x27`, `$`, `\x24`)
 
-// escape quotes an identifier so that it holds no apostrophe and no dollar sign.
+// escape quotes an identifier so that it holds no apostrophe, no dollar sign and no start of a comment.
 func escape(name string) string {
-	if !strings.ContainsAny(name, `'$`) {
+	if !strings.ContainsAny(name, `'$`) && !strings.Contains(name, "--") {
 		return quote(name)
 	}
 	return "U&" + quote(escapes.Replace(name))
 }
 
-var escapes = strings.NewReplacer(`\`, `\\`, `'`, `\0027`, `$`, `\0024`)
+var escapes = strings.NewReplacer(`\`, `\\`, `'`, `\0027`, `$`, `\0024`, `--`, `-\002d`)
 
 // serverError returns what the server reported in err, whatever the driver. Its Code is
 // empty if err is not from the server.

@@ -112,7 +112,9 @@ func (c *comparison) plan(ctx context.Context) error {
 	if horizon.Whole > since {
 		c.result.KeptSince = time.UnixMicro(horizon.Whole)
 	}
-	return c.planKeys(ctx)
+	err = c.planKeys(ctx)
+	c.affected, _ = nil, c.keyed.Close() // the fill needs their memory
+	return err
 }
 
 // learn reads what the judgement of single messages needs.

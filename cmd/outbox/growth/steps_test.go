@@ -47,9 +47,10 @@ var (
 	stock     = group{number: 4, topic: "stock"}                                   // stay ready
 )
 
+// Relays get a small batch, so that both sizes fill their windows.
 var steps = []step{
 	{need: linear, line: "enqueue", input: orders.messages, says: `\b$N\b`},
-	{need: linear, line: "relay --publish stdout: --until-empty", analyze: true, lists: "orders.changed"},
+	{need: linear, line: "relay --publish stdout: --until-empty --batch 100", analyze: true, lists: "orders.changed"},
 	{need: linear, line: "enqueue --tx-size 500", input: mails.messages, says: `\b$N\b`},
 	{need: linear, line: "enqueue --print-ids", input: func(s *site) string { refuseAll(s); return reminders.messages(s) }, lists: "-7000-"},
 	{need: linear, line: "enqueue --revisions", input: stock.messages, says: `\b$N\b`},
@@ -98,12 +99,12 @@ var steps = []step{
 
 	// Setting a control looks for a message that matches, to warn of a misspelled topic.
 	{need: linear, line: "pause --topic stock"},
-	{need: linear, line: "relay --publish stdout: --until-empty", analyze: true, lists: "mails.changed"},
+	{need: linear, line: "relay --publish stdout: --until-empty --batch 100", analyze: true, lists: "mails.changed"},
 	{need: linear, line: "status", analyze: true, says: `shelved\s+$N/2`},
 	{need: linear, line: "pace --topic other --rate 10"},
 	{need: linear, line: "expire --topic other --after 9h"},
 	{need: flat, line: "resume --topic stock"},
-	{need: linear, line: "relay --publish stdout: --until-empty", lists: "stock.changed"},
+	{need: linear, line: "relay --publish stdout: --until-empty --batch 100", lists: "stock.changed"},
 	{need: flat, line: "relay --publish stdout: --until-empty", analyze: true},
 
 	{need: flat, line: "replay --id " + mails.id(7) + " --dry-run", says: `\b1\b`},
@@ -112,10 +113,10 @@ var steps = []step{
 	{need: linear, line: "replay --topic orders", says: `\b$N\b`},
 	{need: linear, line: "replay --topic stock --new-ids --dry-run", analyze: true, says: `\b$N\b`},
 	{need: linear, line: "replay --topic stock --new-ids --reorder --dry-run", says: `\b$N\b`},
-	{need: linear, line: "relay --publish $DSN#prefix=billing --until-empty"},
+	{need: linear, line: "relay --publish $DSN#prefix=billing --until-empty --batch 100"},
 
 	{need: linear, line: "status --prefix billing", analyze: true},
-	{need: linear, line: "relay --prefix billing --publish discard: --until-empty"},
+	{need: linear, line: "relay --prefix billing --publish discard: --until-empty --batch 100"},
 	{need: linear, line: "find --prefix billing --state published --topic orders --limit 0", analyze: true, lists: "orders.changed"},
 	{need: linear, line: "verify --from $DSN --to $DSN#prefix=billing --topic orders --since 9h", says: `\b$N published: $N handled`},
 	{need: linear, line: "verify --from $DSN --to $DSN#prefix=billing --topic stock --since 9h --json", code: cli.ExitFinding, lists: "stock.changed"},

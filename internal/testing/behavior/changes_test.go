@@ -24,6 +24,7 @@ var changes = []change{
 	{"/(grants|pgxpool|gorm)$", "a wrapper without Unwrap runs", "Give a publisher that wraps a consumer [a method `Unwrap`]"},
 	{"/grants$", "^a relay to nowhere", "A relay with another destination is [refused]"},
 	{"/grants$", "^parked .*(--limit 1 --limit|--prefix billing --prefix)", "A flag that takes one value refuses a second, different one."},
+	{"/grants$", "^replay .*--since 24h$", "A replay exits with 4 if a purge has reached its span."}, // the test has emptied the done table
 	{"/manual's_commands$", "^health( --prefix billing)?$", "A dead letter fails `outbox health`"},
 	{"/manual's_commands$", "^replay --prefix billing .*--new-ids$", "`replay --new-ids` refuses a filter that leaves out a key's newer messages"},
 	{"/webhooks$", "a lasting 429 ends the job", "A webhook's 429 never costs an attempt"},

@@ -50,7 +50,11 @@ func TestFullReceiverIsReadyUnderAPause(t *testing.T) {
 	go func() {
 		ended <- receiver.Run(t.Context(), uitest.Source{Bodies: []string{uitest.Event(uuid.New()), uitest.Event(uuid.New())}})
 	}()
-	t.Cleanup(func() { <-ended })
+	t.Cleanup(func() {
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	})
 	r := &probedReceiver{Receiver: receiver, outbox: ob}
 	pause := func(s outbox.Scope) {
 		t.Helper()
