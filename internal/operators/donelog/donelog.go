@@ -43,7 +43,7 @@ type Log struct {
 }
 
 const (
-	pageRows = 5000
+	pageRows = 2000
 	// timeout bounds one read.
 	timeout = time.Minute
 	// inStep is the lag up to which two clocks count as one.

@@ -12,7 +12,7 @@ import (
 )
 
 // runLength is the number of records that are sorted in memory at a time.
-const runLength = 1 << 15
+const runLength = 1 << 14
 
 // A Spool collects records, and returns them in order. It keeps what package gob keeps of a T.
 //
