@@ -23,10 +23,10 @@ var tokens = regexp.MustCompile(`--.*|` + regclass.String() + `|'[^']*'|(U&)?("[
 // unescape turns the names with Unicode escapes, and those in regclass literals, into plain quoted names.
 func unescape(text string) string {
 	inLiteral := strings.NewReplacer(`\x5c`, `\`, `\x27`, `'`, `\x24`, `$`)
-	escapes := strings.NewReplacer(`\\`, `\`, `\0027`, `'`, `\0024`, `$`)
+	escapes := strings.NewReplacer(`\\`, `\`, `\0027`, `'`, `\0024`, `$`, `\002d`, `-`)
 	pattern := tokens
 	if !strings.Contains(text, "U&") {
-		pattern = regclass // much faster, and enough if no name has an apostrophe
+		pattern = regclass // much faster, and enough if no name is escaped
 	}
 	return pattern.ReplaceAllStringFunc(text, func(token string) string {
 		if name, ok := strings.CutPrefix(token, "U&"); ok {
