@@ -331,6 +331,7 @@ func dueScanner() *scanner {
 
 func (s *scanner) scan(rows *sql.Rows) error {
 	r := &s.row
+	r.Payload = nil // a driver may scan into the bytes that the last row has kept
 	if err := rows.Scan(s.into...); err != nil {
 		return err
 	}

@@ -117,10 +117,22 @@ func scanRow(rows *sql.Rows, m *dialect.Row, more ...any) error {
 	err := rows.Scan(append([]any{
 		&m.Seq, &m.Pos, &m.Attempts, (*span)(&m.Age), &m.Blocked,
 		&m.Lane, &id, &m.Topic, &m.Key, &m.KeyHash, &m.Type, &m.ContentType, &m.Headers, &revision, &m.Replay, &createdAt,
-		&m.Payload,
+		(*blob)(&m.Payload),
 	}, more...)...)
 	copy(m.ID[:], id)
 	m.CreatedAt = time.UnixMicro(createdAt).UTC()
 	m.Revision = revision.V
+	return err
+}
+
+// A blob scans a payload. The driver would turn an empty one into nil, which means none.
+type blob []byte
+
+func (b *blob) Scan(value any) error {
+	var column sql.Null[[]byte]
+	err := column.Scan(value)
+	if *b = column.V; column.Valid && column.V == nil {
+		*b = []byte{}
+	}
 	return err
 }

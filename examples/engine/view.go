@@ -69,7 +69,7 @@ const viewContentSQL = `SELECT content_type, headers, ifnull(length(payload), 0)
 
 // ViewContent implements [dialect.Viewer].
 func (s *store) ViewContent(ctx context.Context, db dialect.DB, id [16]byte, payload bool) (c dialect.Content, found bool, err error) {
-	err = db.QueryRowContext(ctx, s.expand(viewContentSQL), id[:], payload).Scan(&c.ContentType, &c.Headers, &c.Size, &c.Payload)
+	err = db.QueryRowContext(ctx, s.expand(viewContentSQL), id[:], payload).Scan(&c.ContentType, &c.Headers, &c.Size, (*blob)(&c.Payload))
 	if errors.Is(err, sql.ErrNoRows) {
 		return c, false, nil
 	}
