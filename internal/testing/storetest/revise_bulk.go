@@ -42,9 +42,9 @@ func testReviseMany(f *Fixture) {
 	const keys, n = 1050, 1100
 	var statements atomic.Int64
 	hooked := *f
-	hooked.DB = sqlhook.Open(f.Open(f.DSN), sqlhook.Hooks{Before: func(sqlhook.Statement) error {
+	hooked.DB = sqlhook.Open(f.Open(f.DSN), sqlhook.Hooks{After: func(_ sqlhook.Statement, err error) error { // Before also sees the tries that a driver skips
 		statements.Add(1)
-		return nil
+		return err
 	}})
 	defer hooked.DB.Close()
 	box, tx := hooked.revising(), hooked.Begin()
