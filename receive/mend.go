@@ -23,6 +23,7 @@ const mendPatience = 5 * time.Minute
 // lose mends a loss if the consumer names its producers, and records what it cannot mend. It returns the id of the
 // notice, or zero if none is needed.
 func (r *Receiver) lose(ctx context.Context, loss Loss) (uuid.UUID, error) {
+	told := loss.Since
 	loss, certain := r.dated(loss)
 	if len(r.cfg.Producers) == 0 || loss.Lasting {
 		return r.recordLoss(ctx, loss)
@@ -43,7 +44,14 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) (uuid.UUID, error) {
 	}
 
 	r.log.WarnContext(ctx, "messages are lost, and the receiver reads them from its producers", "topic", loss.Topic, "since", loss.Since, "reason", loss.Reason)
-	filled, doubts := r.mend(ctx, loss.Since)
+	since := loss.Since
+	if told.Before(r.State().JoinedAt) { // the margin may have messages that were never meant for this consumer
+		since = latest(since, told)
+	}
+	filled, doubts := r.mend(ctx, since)
+	if len(doubts) == 0 && since.After(loss.Since) {
+		doubts = r.lacksSince(ctx, loss.Since)
+	}
 	if ctx.Err() != nil {
 		return uuid.Nil, ctx.Err()
 	}
@@ -164,6 +172,22 @@ func (r *Receiver) mend(ctx context.Context, since time.Time) (filled int, doubt
 		}
 	}
 	return filled, doubts
+}
+
+// lacksSince returns a doubt if the consumer lacks messages in a margin that a mend has left out. It stores none.
+func (r *Receiver) lacksSince(ctx context.Context, since time.Time) []string {
+	lacks := 0
+	for i := range r.cfg.Producers {
+		c := newComparison(r, &r.cfg.Producers[i], CatchUpOptions{Since: since})
+		if err := c.run(ctx, nil); err != nil {
+			return []string{err.Error()}
+		}
+		lacks += c.result.Filled + c.result.Left
+	}
+	if lacks == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("messages from before the consumer's first run, which are lost only if they were meant for it: %d", lacks)}
 }
 
 // noteMending logs once why a mend waits.

@@ -57,6 +57,33 @@ func TestMendFillsTheGapAndNothingElse(t *testing.T) {
 	})
 }
 
+// The broker had dropped "old" before the consumer's first run, and still had the first step of "a".
+func TestMendBringsNothingFromBeforeALateConsumer(t *testing.T) {
+	for name, dropped := range map[string][]string{"nothing dropped": nil, "one dropped": {"old"}} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				p := newShipper(t)
+				for _, key := range dropped {
+					p.ship(key)
+				}
+				accepted := time.Now()
+				first := p.ship("a")
+				p.ship("a") // lost from the backlog
+				f := startMending(t, p.producer())
+				f.store(first...)
+				p.ship("new")
+				f.noticeLoss(receive.Loss{Since: accepted})
+				if dropped == nil {
+					f.wantNoLoss()
+				} else {
+					f.wantLoss("only if they were meant for it: 1")
+				}
+				f.wantStepsByKey(map[string][]int{"a": {1, 2}, "new": {1}})
+			})
+		})
+	}
+}
+
 func TestInstancesMendTogether(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p := newShipper(t)
