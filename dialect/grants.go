@@ -22,7 +22,8 @@ type Privilege struct {
 // GrantOptions changes a script of grants. The zero value changes nothing.
 type GrantOptions struct {
 	// Names maps some of the roles to a user or role of the database. The others go to outbox_ROLE.
-	// If it names the role "reader", the script also lets that one read the messages, and nothing else.
+	// If it names the role "reader", the script also lets that one read the messages, and nothing else. The
+	// role "subscriber" is likewise optional. It reads the published messages, and reports its progress.
 	Names map[string]string
 	// Plain leaves out the grants that depend on what the database has, such as those on the routines.
 	Plain bool

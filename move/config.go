@@ -20,7 +20,7 @@ type Config struct {
 	// password. Default: the target's engine.
 	Name string
 	// Done limits the copied done messages to those settled within this time before the move. A
-	// negative value copies none. Default: all.
+	// negative value copies none. The move refuses to leave a message behind that a subscriber has not read. Default: all.
 	Done time.Duration
 	// Forward lets producers write to the source outbox during the move, and for this long after the target opens.
 	// Their messages reach the target once each and in order per key, but one enqueued on the target can overtake
@@ -125,6 +125,8 @@ type Report struct {
 	Shelved int64 `json:"shelved"`
 	// Controls counts the scopes that have a pause, pace or longest age.
 	Controls int64 `json:"controls"`
+	// Subscribers counts the consumers that read the source directly. Each needs the target's DSN.
+	Subscribers int64 `json:"subscribers,omitempty"`
 	// Losses counts a receiver's notices of lost messages. Scheduled includes them.
 	Losses int64 `json:"losses,omitempty"`
 }

@@ -18,7 +18,7 @@
 //  5. Decide. One write on the source records that the outbox has left. [Cancel] makes the
 //     opposite write, so only one of the two sides can ever open again.
 //  6. Open. The target gets the source's pauses, paces and longest ages, a consumer's
-//     positions, and the time since which the done table is whole. Its fence is removed after the last lease on the source has run out.
+//     positions, its subscribers, and the time since which the done table is whole. Its fence is removed after the last lease on the source has run out.
 //  7. Forward, if wished. See [Config.Forward].
 //
 // Each side records the other's identity, so that a copy of one cannot take its place.
@@ -40,5 +40,6 @@ package move
 //	rules.go, positions.go  the control entries that a move carries
 //	horizon.go              what the target's done table lacks
 //	receivers.go            the reports that tell the target of its consumer
+//	subscribers.go          the log that subscribers read, and their progress
 //	forward.go              messages that producers write during the move
 //	cancel.go               Cancel and Abandon

@@ -147,7 +147,7 @@ func (m *mover) run(ctx context.Context) error {
 		case from.Phase == leaving:
 			err = m.steps(ctx, Comparing, m.compare, m.raiseSeq, m.reportControls, m.decide)
 		case !to.Ruled:
-			err = m.steps(ctx, Opening, m.reportControls, m.copyPositions, m.copyReceivers, m.copyRules)
+			err = m.steps(ctx, Opening, m.reportControls, m.copyPositions, m.copyReceivers, m.copyLog, m.copyRules)
 		case to.Phase == filling:
 			err = m.steps(ctx, Opening, m.copyHorizon, m.awaitLeases, m.awaitRelays, m.catchUp, m.each(to, to.db.Unfence), m.openLanes, to.enter(open))
 		default:

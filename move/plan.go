@@ -154,7 +154,7 @@ func (m *mover) prepare(ctx context.Context) error {
 	if _, err := get(ctx, m.to, m.to.box.Migrate); err != nil {
 		return err
 	}
-	return m.steps(ctx, Checking, m.to.peek, func(ctx context.Context) error { return m.to.do(ctx, m.to.box.Check) })
+	return m.steps(ctx, Checking, m.to.peek, func(ctx context.Context) error { return m.to.do(ctx, m.to.box.Check) }, m.checkTargetLog)
 }
 
 func (m *mover) plan(ctx context.Context) (report Report, err error) {
@@ -170,6 +170,10 @@ func (m *mover) plan(ctx context.Context) (report Report, err error) {
 		return report, err
 	}
 	since, err := m.since(ctx)
+	if err != nil {
+		return report, err
+	}
+	report.Subscribers, err = m.checkSubscribers(ctx, since)
 	if err != nil {
 		return report, err
 	}
@@ -252,7 +256,7 @@ func (m *mover) checkEmpty(ctx context.Context) error {
 		}
 	}
 	rules, err := m.to.rules(ctx)
-	rules = slices.DeleteFunc(rules, control.IsHandlers) // the consumer may have started there already
+	rules = slices.DeleteFunc(rules, func(e dialect.Entry) bool { return control.IsHandlers(e) || control.IsLog(e) }) // the service may have started there already
 	if len(rules) > 0 {
 		return refuse("the target has pauses, paces or longest ages in %s_control: name an empty outbox, or a new schema or prefix", m.to.box.Tables().Prefix)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/batchsize"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
@@ -93,6 +94,9 @@ func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err er
 			"RENAME TABLE " + done + " TO " + before + ", " + fresh + " TO " + done,
 		} {
 			if err := sqlstore.Exec(ctx, tx, text); err != nil {
+				if s.noteMoving(ctx, tx, false) == nil { // the tables were not swapped, so subscribers may go on
+					_ = sqlstore.Exec(ctx, tx, "COMMIT") // if this fails, they wait for the next call
+				}
 				return false, err
 			}
 		}
@@ -138,7 +142,7 @@ func firstPos(ctx context.Context, tx *sql.Tx, done string) (int64, error) {
 
 // movingKind is the kind and the name of the control entry that exists while rows move into the partitions. Their old
 // table would not do as a sign, because a user without privileges on it cannot see it.
-const movingKind = "partitioning"
+const movingKind = frozen.PartitioningKind
 
 // noteMoving stores or deletes that entry. The next DDL commits it.
 func (s *store) noteMoving(ctx context.Context, tx *sql.Tx, moving bool) error {

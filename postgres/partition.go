@@ -99,11 +99,16 @@ func (s *store) PartitionDone(ctx context.Context, db dialect.DB) (bool, error) 
 			owner := " OWNER TO " + quote(done.owner)
 			grants = append(grants, "ALTER TABLE "+s.name("{done}")+owner, "ALTER TABLE "+s.partition("rest")+owner)
 		}
-		if _, err := exec(ctx, tx, bounded(10*time.Second, 0)); err != nil {
+		indexed, err := s.hasPosIndex(ctx, tx)
+		if err != nil {
 			return false, err
 		}
+		texts := []string{bounded(10*time.Second, 0), s.PartitionSQL()}
+		if indexed {
+			texts = append(texts, s.sql.indexPos)
+		}
 		// Without arguments, pgx sends all statements of a text at once.
-		for _, text := range append([]string{s.PartitionSQL()}, grants...) {
+		for _, text := range append(texts, grants...) {
 			if _, err := exec(ctx, tx, text); err != nil {
 				return false, err
 			}

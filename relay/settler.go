@@ -104,7 +104,8 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 		metBefore := s.archiveFailed || slices.Contains(s.pinned, items[0])
 		triedEnough := time.Since(s.began) > r.cfg.Lease || overLimit && metBefore
 		lasting := r.isLasting(err) || r.classify(err) == dialect.Transient && triedEnough
-		if what.Archive && lasting && ctx.Err() == nil && (triedEnough || !s.mayPass(err, try)) {
+		mayDrop := what.Archive && !r.controls.logged.Load() // subscribers get nothing but the copy
+		if mayDrop && lasting && ctx.Err() == nil && (triedEnough || !s.mayPass(err, try)) {
 			err = s.withoutArchive(ctx, what, err)
 			if err == nil {
 				if overLimit {

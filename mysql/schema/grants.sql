@@ -39,6 +39,8 @@ GRANT SELECT ON {receiver} TO outbox_operator;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {control} TO outbox_operator;
 -- Only for find.
 GRANT SELECT ON {inbox} TO outbox_operator;
+-- Only to remove a subscriber.
+GRANT DELETE ON {receiver} TO outbox_operator;
 -- The audit log is append-only.
 GRANT SELECT, INSERT ON {audit} TO outbox_operator;
 
@@ -55,3 +57,11 @@ GRANT SELECT ON {parked} TO outbox_reader;
 GRANT SELECT ON {done} TO outbox_reader;
 GRANT SELECT ON {lane} TO outbox_reader;
 GRANT SELECT ON {control} TO outbox_reader;
+
+-- subscriber: a consumer that reads this outbox directly. It can read the published messages of every
+-- topic, and writes only its progress.
+GRANT SELECT ON {meta} TO outbox_subscriber;
+GRANT SELECT ON {done} TO outbox_subscriber;
+GRANT SELECT ON {lane} TO outbox_subscriber;
+GRANT SELECT ON {control} TO outbox_subscriber;
+GRANT SELECT, INSERT, UPDATE, DELETE ON {receiver} TO outbox_subscriber;

@@ -41,6 +41,8 @@ GRANT INSERT, UPDATE, DELETE ON {parked} TO outbox_operator;
 GRANT INSERT, UPDATE (reason, headers, payload), DELETE ON {done} TO outbox_operator;
 GRANT UPDATE (owner) ON {lane} TO outbox_operator;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {control} TO outbox_operator;
+-- Only to remove a subscriber.
+GRANT DELETE ON {receiver} TO outbox_operator;
 -- The audit log is append-only.
 GRANT SELECT, INSERT ON {audit} TO outbox_operator;
 
@@ -52,3 +54,8 @@ GRANT SELECT, INSERT, UPDATE ON {progress} TO outbox_consumer;
 
 -- reader: catch-up, verify, and a consumer that mends its losses. It can read the messages of every topic.
 GRANT SELECT ON {meta}, {ready}, {parked}, {done}, {lane}, {control} TO outbox_reader;
+
+-- subscriber: a consumer that reads this outbox directly. It can read the published messages of every
+-- topic, and writes only its progress.
+GRANT SELECT ON {meta}, {done}, {lane}, {control} TO outbox_subscriber;
+GRANT SELECT, INSERT, UPDATE, DELETE ON {receiver} TO outbox_subscriber;

@@ -22,10 +22,13 @@ const (
 	Operator
 	Consumer
 	Reader
+	Subscriber
 	roles
 )
 
-func (r Role) String() string { return [roles]string{"relay", "operator", "consumer", "reader"}[r] }
+func (r Role) String() string {
+	return [roles]string{"relay", "operator", "consumer", "reader", "subscriber"}[r]
+}
 
 // probeTimeout keeps a locked table from holding up a program that may not need it.
 const probeTimeout = 3 * time.Second
@@ -57,8 +60,8 @@ func (e *Engine) Require(ctx context.Context, db dialect.DB, roles ...Role) erro
 // roleFlags says which flags of the grants give a user the roles.
 func roleFlags(roles []Role) string {
 	switch {
-	case slices.Contains(roles, Reader):
-		return "the same role flags as before, and with this user as --reader-role"
+	case slices.Contains(roles, Reader), slices.Contains(roles, Subscriber):
+		return fmt.Sprintf("the same role flags as before, and with this user as --%s-role", roles[0])
 	case slices.Contains(roles, Operator) && len(roles) > 1: // the earlier flags may have given the operator's role to a user of its own
 		return "this user as --role, because the command needs the operator's role and the service's"
 	}

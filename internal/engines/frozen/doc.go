@@ -26,6 +26,7 @@
 //	undecoded delivery      the header "outbox-delivery", in JSON                      receive/undecodable.go
 //
 //	receipt                 an inbox record of the consumer "outbox.received"          received.go
+//	subscriber's progress   a receiver's report, of the owner "outbox.subscriber NAME" internal/operators/control/subscribers.go
 //	lane that a move holds  the owner "outbox moving to NAME", "outbox moved to NAME"  move.go
 //	                        or "outbox moving here"
 //
@@ -40,6 +41,8 @@
 //	last wrong hash         the entry "key_hash"      internal/operators/control/wronghash.go
 //	gap in the done table   the entry "no_retention"  internal/operators/control/retention.go
 //	mark of the purges      the entry "purged"        internal/operators/control/retention.go
+//	log for subscribers     the entry "log"           internal/operators/control/log.go
+//	last purged row of it   the kind "cut"            internal/operators/control/log.go
 //	unfinished partitions   the kind "partitioning"   the engine that converts a table
 //	hold on the receivers   the kind "hold"           internal/handling/hold/hold.go
 //	consumer's position     the kind "position"       internal/handling/position/table.go

@@ -15,8 +15,14 @@ import (
 // Roles lists the roles that get grants.
 var Roles = []string{"producer", "relay", "operator", "consumer"}
 
-// ReaderRole is a fifth role. It gets grants only if it is named, since most outboxes have no reader, and no such role exists there.
-const ReaderRole = "reader"
+// These further roles get grants only if they are named, since most outboxes have no such user.
+const (
+	ReaderRole     = "reader"
+	SubscriberRole = "subscriber"
+)
+
+// OptionalRoles lists them.
+var OptionalRoles = []string{ReaderRole, SubscriberRole}
 
 // Grantees maps roles to their quoted names. A role that is missing has its default name.
 type Grantees map[string]string
@@ -42,7 +48,7 @@ func Grants(o dialect.GrantOptions, quote func(string) (string, error), tables f
 // newGrantees checks and quotes [dialect.GrantOptions.Names]. quote adds the engine's own checks.
 func newGrantees(names map[string]string, quote func(string) (string, error)) (Grantees, error) {
 	g := Grantees{}
-	for _, role := range append(slices.Clone(Roles), ReaderRole) {
+	for _, role := range slices.Concat(Roles, OptionalRoles) {
 		name, ok := names[role]
 		if !ok {
 			continue
@@ -84,10 +90,7 @@ func CheckGrantee(name string, limit int, forbidden ...string) error {
 
 // Roles returns the roles that the script has.
 func (g Grantees) Roles() []string {
-	if g[ReaderRole] == "" {
-		return Roles
-	}
-	return append(slices.Clone(Roles), ReaderRole)
+	return slices.Concat(Roles, slices.DeleteFunc(slices.Clone(OptionalRoles), func(role string) bool { return g[role] == "" }))
 }
 
 // Of returns the distinct names of roles, separated by commas.
@@ -103,10 +106,15 @@ func (g Grantees) Of(roles ...string) string {
 
 // Fill renders an engine's grants.sql, whose statements are lines that end with " TO outbox_ROLE;". It fills in
 // tables and grantees separately, because the name of either may look like the other's placeholder.
-// The reader's statements come last.
+// An optional role's statements are one paragraph, which begins with its name.
 func (g Grantees) Fill(script string, expand func(string) string) string {
-	if g[ReaderRole] == "" {
-		script, _, _ = strings.Cut(script, "\n-- "+ReaderRole+":")
+	for _, role := range OptionalRoles {
+		if before, rest, found := strings.Cut(script, "\n-- "+role+":"); found && g[role] == "" {
+			script = before
+			if _, after, more := strings.Cut(rest, "\n\n"); more {
+				script += "\n" + after
+			}
+		}
 	}
 	var b strings.Builder
 	for line := range strings.Lines(script) {

@@ -12,8 +12,13 @@ const OtherBroker = "other"
 // Database is the kind of a publisher that stores messages in another outbox, its target.
 const Database = "database"
 
-// isLocal reports whether messages of this kind of broker reach no consumer by themselves.
-func isLocal(kind string) bool { return kind == "stdout" || kind == "file" || kind == "discard" }
+// Subscribers is the kind of the publisher that leaves messages to the outbox's subscribers.
+const Subscribers = "subscribers"
+
+// isLocal reports whether this kind of broker sends messages to no consumer.
+func isLocal(kind string) bool {
+	return kind == "stdout" || kind == "file" || kind == "discard" || kind == Subscribers
+}
 
 const module = "github.com/outbox-suite/outbox/"
 
@@ -30,6 +35,7 @@ var brokerKinds = map[string]string{
 	"publish/redis.Publisher":          "redis",
 	"publish/sns.Publisher":            "sns",
 	"publish/sqs.Publisher":            "sqs",
+	"publish/subscription.publisher":   Subscribers,
 	"publish/webhook.Hosts":            "webhook",
 	"publish/webhook.Publisher":        "webhook",
 	"receive.Receiver":                 Database,

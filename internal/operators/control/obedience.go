@@ -58,7 +58,7 @@ func (s State) Obedience(now time.Time, holds map[string]bool, followers map[str
 			ob.Unaware = append(ob.Unaware, owner)
 			ob.NoDestination = append(ob.NoDestination, owner)
 		}
-		if f.Stamp != s.Stamp() && (holds[owner] || !f.Sleeps) {
+		if f.Pending(s, holds[owner]) {
 			ob.Pending = append(ob.Pending, owner)
 		}
 	}

@@ -9,6 +9,9 @@
 //   - A purge, or a relay without a retention, leaves the log short. [Log.Horizon] says since when it is whole.
 //
 // walk.go lists the entries, messages.go reads their content, and topics.go notices a mistyped topic. Package sqlrepair has the statements.
+//
+// A subscriber follows the log by pos instead, which needs an index. enable.go prepares the outbox for that, feed.go finds
+// where to begin, and reader.go and gaps.go read on from there.
 package donelog
 
 import (
@@ -52,13 +55,22 @@ const (
 
 // Open returns the log once it has all that relays have published so far. That takes a moment, or a lease if a relay has just died.
 func Open(ctx context.Context, e *engine.Engine, db dialect.DB) (*Log, error) {
+	l, err := open(ctx, e, db)
+	if err != nil {
+		return nil, err
+	}
+	return l, l.awaitSettles(ctx)
+}
+
+// open checks that the done table can be read as a log, and that the user has the roles.
+func open(ctx context.Context, e *engine.Engine, db dialect.DB, roles ...engine.Role) (*Log, error) {
 	s := e.SQL()
 	if s.LogHint != nil {
 		s.Hint = s.LogHint
 	}
 	l := &Log{Page: pageRows, engine: e, db: db, tables: sqlrepair.New(s, db)}
 	err := l.read(ctx, func(ctx context.Context) error {
-		if err := e.Require(ctx, db); err != nil {
+		if err := e.Require(ctx, db, roles...); err != nil {
 			return err
 		}
 		if s.CheckLog != nil {
@@ -71,10 +83,7 @@ func Open(ctx context.Context, e *engine.Engine, db dialect.DB) (*Log, error) {
 		l.Opened, l.openedAt, l.lag = now, time.Now(), asked.Sub(time.UnixMicro(now))
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	return l, l.awaitSettles(ctx)
+	return l, err
 }
 
 // From converts the beginning of a span to the log's time. If the database's clock is behind ours, the span begins earlier by as much.

@@ -69,6 +69,7 @@ var rules = []rule{
 	{folder: "receive", own: []string{".", "dialect", "relay", "inbox", "publish/cloudevents", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "consumer", own: []string{".", "dialect", "relay", "inbox", "receive", "internal"}},
 	{folder: "outboxtest", own: []string{".", "dialect", "relay", "inbox", "consumer", "sqlite", "internal"}, others: []string{"github.com/google/uuid"}},
+	{folder: "publish/subscription", own: []string{".", "dialect", "relay", "inbox", "receive", "publish", "internal"}},
 	{folder: "publish", own: []string{".", "relay", "receive", "publish", "internal"}, others: []string{"*"}},
 	{folder: "telemetry", own: []string{".", "dialect", "relay", "shop", "inbox", "receive", "consumer", "internal"}, others: []string{"go.opentelemetry.io/otel"}},
 

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 )
 
-// log returns the receiver's logger, which comes with its keeper.
-func (t *Tracker) log() *slog.Logger {
+// Log returns the receiver's logger, which comes with its keeper.
+func (t *Tracker) Log() *slog.Logger {
 	if k, ok := t.Keeper.(interface{ Logger() *slog.Logger }); ok {
 		return k.Logger()
 	}
@@ -17,21 +17,21 @@ func (t *Tracker) log() *slog.Logger {
 func (t *Tracker) LogExistingGroup(ctx context.Context, command string, args ...any) {
 	remedy := "to start over, stop the consumer, run `" + command + "`, and empty the consumer's tables as docs/consume/failover.md#starting-over says; " +
 		"if another consumer uses the group, give this one another name instead"
-	t.log().With(args...).WarnContext(ctx, "this new consumer's group already exists: it starts where the group is, whatever its start setting, and gets no earlier message",
+	t.Log().With(args...).WarnContext(ctx, "this new consumer's group already exists: it starts where the group is, whatever its start setting, and gets no earlier message",
 		"remedy", remedy)
 }
 
 // LogRepair logs that the source reads again what its group has acknowledged. The arguments are as in package slog.
 func (t *Tracker) LogRepair(ctx context.Context, args ...any) {
-	t.log().WarnContext(ctx, "receiver reads again: its group is ahead of the database, as after a failover or a restore", args...)
+	t.Log().WarnContext(ctx, "receiver reads again: its group is ahead of the database, as after a failover or a restore", args...)
 }
 
 // LogRewind logs that the source follows its group back.
 func (t *Tracker) LogRewind(ctx context.Context, args ...any) {
-	t.log().InfoContext(ctx, "receiver goes back: its group is behind the database, as after a rewind or a lost acknowledgement", args...)
+	t.Log().InfoContext(ctx, "receiver goes back: its group is behind the database, as after a rewind or a lost acknowledgement", args...)
 }
 
 // LogTakeover logs that the source gets messages that another instance may have had.
 func (t *Tracker) LogTakeover(ctx context.Context, args ...any) {
-	t.log().InfoContext(ctx, "receiver takes over", args...)
+	t.Log().InfoContext(ctx, "receiver takes over", args...)
 }

@@ -35,7 +35,7 @@ func (t *Tables) Backlog(ctx context.Context, limit int) ([]Row, error) {
 func (t *Tables) HasFailedRetry(ctx context.Context, lanes int) (bool, error) {
 	for _, some := range laneLists(lanes) {
 		where, b := t.inState(dialect.Retry, "")
-		where += " AND (p.attempts > 0 OR p.reason NOT IN (" + join(frozen.Notes(), ", ", b.reason) + "))"
+		where += " AND (p.attempts > 0 OR p.reason NOT IN (" + join(frozen.Notes(), ", ", b.text) + "))"
 		query := t.e.Expand(fmt.Sprintf(t.e.Limit, t.byDueTime("p.pos", some, dialect.Retry, where), 1))
 		found, err := sqlstore.List(ctx, t.db, t.e.Ordered, sqlstore.One[int64], query, b.args...)
 		if err != nil || len(found) > 0 {
@@ -47,8 +47,8 @@ func (t *Tables) HasFailedRetry(ctx context.Context, lanes int) (bool, error) {
 
 // awaitsTurn returns the condition that a retry is due, has spent no attempt, and meets [frozen.AwaitsTurn].
 func (b *binds) awaitsTurn() string {
-	setAside := "p.reason = " + b.reason(frozen.BacklogText)
+	setAside := "p.reason = " + b.text(frozen.BacklogText)
 	// Every engine compares reasons by their bytes, and ";" follows ":".
-	split := "p.reason >= " + b.reason(frozen.SplitPrefix+":") + " AND p.reason < " + b.reason(frozen.SplitPrefix+";")
+	split := "p.reason >= " + b.text(frozen.SplitPrefix+":") + " AND p.reason < " + b.text(frozen.SplitPrefix+";")
 	return "p.attempts = 0 AND p.available_at <= " + b.e.Now + " AND (p.reason IS NULL OR " + setAside + " OR " + split + ")"
 }

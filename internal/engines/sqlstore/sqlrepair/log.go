@@ -132,8 +132,16 @@ type Lease struct {
 }
 
 // Leases returns the rows of all lanes.
-func (t *Tables) Leases(ctx context.Context) ([]Lease, error) {
+func (t *Tables) Leases(ctx context.Context) (list []Lease, err error) {
+	err = t.e.Read(ctx, t.db, func(tx *sql.Tx) error {
+		list, err = t.leases(ctx, tx)
+		return err
+	})
+	return list, err
+}
+
+func (t *Tables) leases(ctx context.Context, tx *sql.Tx) ([]Lease, error) {
 	query := "SELECT l.lane, l.owner, l.epoch, " + t.e.Micros("l.lease_until") + ", " + t.e.Micros(t.e.Now) + " FROM {lane} l"
 	into := func(l *Lease) []any { return []any{&l.Lane, &l.Owner, &l.Epoch, &l.Until, &l.Now} }
-	return sqlstore.List(ctx, t.db, t.e.Read, into, t.e.Expand(query))
+	return sqlstore.Query(ctx, tx, into, t.e.Expand(query))
 }

@@ -98,7 +98,7 @@ func (t *Tables) mark(ctx context.Context, tx *sql.Tx, rows []Row) error {
 	for _, part := range group(rows, func(r Row) string { return r.Unmarked }) {
 		b := t.binds()
 		update := "UPDATE {done}" + t.hint(dialect.DoneTable, false)
-		update += " SET reason = " + b.reason(frozen.RecoveredReason(part[0].Unmarked)) + " WHERE " + b.done(part)
+		update += " SET reason = " + b.text(frozen.RecoveredReason(part[0].Unmarked)) + " WHERE " + b.done(part)
 		if err := sqlstore.Exec(ctx, tx, t.e.Expand(update), b.args...); err != nil {
 			return err
 		}

@@ -90,6 +90,7 @@ var rules = []rule{
 	// Users. In Oracle, the SELECT privilege allows row locks. PostgreSQL requires UPDATE on some column.
 	rewrite(`^(CREATE TABLE .*)\) WITH `, `$1, lockable bool) WITH `),
 	rewrite(`^GRANT SELECT\b`, `GRANT SELECT, UPDATE (lockable)`),
+	rewrite(`^GRANT READ\b`, `GRANT SELECT`),
 	rewrite(`^CREATE USER (\S+) IDENTIFIED BY (\w+)$`, `CREATE ROLE $1 PASSWORD '$2'; CREATE SCHEMA AUTHORIZATION $1; GRANT USAGE ON SCHEMA $1 TO PUBLIC`),
 	rewrite(`^GRANT CREATE SESSION\b.* TO (\S+)$`, `ALTER ROLE $1 LOGIN`),
 	rewrite(`^DROP USER (\S+) CASCADE$`, `DROP OWNED BY $1 CASCADE; DROP ROLE $1`),

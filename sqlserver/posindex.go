@@ -1,0 +1,46 @@
+package sqlserver
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+)
+
+// Only subscribers need an index on done.pos, so the schema has none.
+
+const countPosIndexesSQL = `
+-- Counts the usable indexes of table @p1 that begin with pos, under any name.
+SELECT COUNT(*) FROM sys.indexes AS i
+WHERE i.object_id = OBJECT_ID(@p1, N'U') AND i.has_filter = 0 AND i.is_disabled = 0 AND i.is_hypothetical = 0
+  AND EXISTS (SELECT 1 FROM sys.index_columns AS k, sys.columns AS c
+    WHERE k.object_id = i.object_id AND k.index_id = i.index_id AND k.key_ordinal = 1
+      AND c.object_id = k.object_id AND c.column_id = k.column_id AND c.name = N'pos')`
+
+const indexPosSQL = `
+CREATE NONCLUSTERED INDEX {name:done_pos} ON {done} (pos) WITH (ALLOW_PAGE_LOCKS = OFF)`
+
+// hasPosIndex implements [dialect.SQL.HasPosIndex].
+func (s *store) hasPosIndex(ctx context.Context, db dialect.DB) (bool, error) {
+	var n int
+	err := sqlstore.Row(ctx, db, read, []any{&n}, s.sql.countPosIndexes, s.name("{done}"))
+	return n > 0, err
+}
+
+// indexPos implements [dialect.SQL.IndexPos].
+func (s *store) indexPos(ctx context.Context, db dialect.DB) error {
+	return write(ctx, db, func(tx *sql.Tx) error {
+		if err := s.lock(ctx, tx); err != nil {
+			return err
+		}
+		if n, err := value[int](ctx, tx, s.sql.countPosIndexes, s.name("{done}")); err != nil || n.V > 0 {
+			return err
+		}
+		if err := sqlstore.Exec(ctx, tx, s.sql.indexPos); err != nil {
+			return fmt.Errorf("create the index on %s (pos), which only the table's owner may: %w", s.name("{done}"), err)
+		}
+		return nil
+	})
+}
