@@ -59,6 +59,9 @@ func (c *Consumer) receiveAll(ctx context.Context, r *relay.Relay, broker *broke
 				break
 			}
 		}
+		if broker.doubt == nil || errors.Is(broker.doubt, errUncounted) {
+			c.late.linger(ctx)
+		}
 		return nil
 	})
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// Skip gives up the key's revisions up to and including this one; see Config.Revisions. Use it to start a key later,
-// or to pass a revision that will never come. It does nothing if the key is past that. Requeue the message that waits,
-// if it is dead.
+// Skip gives up the key's revisions up to and including this one; see Config.Revisions. Use it to pass a revision that
+// will never come; those from before Receive.Start need no call. It does nothing if the key is past that. Requeue the
+// message that waits, if it is dead.
 func (c *Consumer) Skip(ctx context.Context, key string, revision int64) error {
 	if last, err := c.inbox.Progress(ctx, c.outbox.DB(), c.cfg.Name, key); err != nil || last >= revision {
 		return err
@@ -62,6 +62,14 @@ func (c *Consumer) attemptInOrder(ctx context.Context, m relay.Message) error {
 		passed, err := c.passDiscarded(ctx, m.Key, next)
 		if err != nil {
 			return err
+		}
+		if !passed && next == 1 {
+			if passed, err = c.passBeforeStart(ctx, &m); err != nil {
+				return err
+			}
+			if passed { // the key has progress now
+				return c.attemptInOrder(ctx, m)
+			}
 		}
 		if !passed {
 			return fmt.Errorf("revision %d waits for revision %d of its key: if that never comes, call Consumer.Skip", m.Revision, next)

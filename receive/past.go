@@ -69,6 +69,11 @@ func (r *Receiver) noteWaiting(s *outbox.ReceiverState) {
 	last := r.sample
 	now := time.Now().UTC()
 	taken := s.Stored + s.Undecodable
+	if s.StartedLate && s.Waiting < 0 && r.warning == "" && !s.Full && !r.selfDated {
+		r.estimate.noteWorking(now)
+	} else {
+		r.estimate = estimate{}
+	}
 	if s.Waiting < 0 || r.warning != "" {
 		r.sample = sample{}
 		return

@@ -93,6 +93,7 @@ func (s *session) decode(deliveries []Delivery) []message {
 	for i := range deliveries {
 		messages = append(messages, s.r.decode(&deliveries[i], uuid.Nil)...)
 	}
+	s.r.change(func(*outbox.ReceiverState) { s.r.estimate.noteTaken(messages) })
 	return messages
 }
 

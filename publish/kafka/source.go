@@ -126,6 +126,9 @@ func (s *Source) with(settings passthrough.Settings) *Source {
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	passthrough.CheckSink(ctx, sink)
 	s = s.with(passthrough.SettingsOf(ctx))
+	if s.start > 0 {
+		passthrough.ReportStart(ctx)
+	}
 	group := cmp.Or(s.cfg.Group, sink.Consumer())
 	tracker := track.New(ctx, sink)
 	passthrough.ReportCaughtUp(ctx, time.Time{}) // see [progress]

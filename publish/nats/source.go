@@ -130,6 +130,9 @@ func (s *Source) with(settings passthrough.Settings) *Source {
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	passthrough.CheckSink(ctx, sink)
 	s = s.with(passthrough.SettingsOf(ctx))
+	if !s.start.IsZero() {
+		passthrough.ReportStart(ctx)
+	}
 	link, broken := context.WithCancelCause(ctx)
 	defer broken(nil)
 	err := s.receive(ctx, link, broken, sink)

@@ -126,6 +126,9 @@ func (s *Source) with(settings passthrough.Settings) *Source {
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	passthrough.CheckSink(ctx, sink)
 	s = s.with(passthrough.SettingsOf(ctx))
+	if !s.start.IsZero() {
+		passthrough.ReportStart(ctx)
+	}
 	client := s.open(len(s.cfg.Streams) + 1)
 	disconnect := func() { _ = client.Close() }
 	defer disconnect()

@@ -35,6 +35,8 @@ type instance struct {
 	name   string
 	source receive.Source
 	stop   func() // ends the context and waits for Receive
+	// hasStart reports whether the source comes from StartingAt.
+	hasStart bool
 
 	mu       sync.Mutex
 	behavior behavior
@@ -69,7 +71,7 @@ func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
 		in.source = decorator{in.source}
 	}
 	if starter, ok := receive.As[receive.Starter](in.source); ok && !t.from.IsZero() {
-		in.source = starter.StartingAt(t.from)
+		in.source, in.hasStart = starter.StartingAt(t.from), true
 	}
 	ctx, cancel := context.WithCancel(t.Ctx)
 	in.memory.with(func() { in.memory.instances++ })
@@ -92,12 +94,16 @@ func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
 
 func (in *instance) receive(ctx context.Context) {
 	s := &sink{memory: in.memory, in: in}
-	var checked atomic.Bool
+	var checked, reportedStart atomic.Bool
+	ctx = passthrough.OnStart(ctx, func() { reportedStart.Store(true) })
 	ctx = passthrough.WithSinkCheck(ctx, func(any) { checked.Store(true) })
 	err := in.source.Receive(position.WithKeeper(ctx, in.keeper), s)
 	in.t.KeepsSecret(err)
 	if checksSink(in.source) && !checked.Load() {
 		in.t.Errorf("Receive did not call passthrough.CheckSink")
+	}
+	if checksSink(in.source) && reportedStart.Load() != in.hasStart {
+		in.t.Errorf("Receive must call passthrough.ReportStart if, and only if, the source has a start")
 	}
 	in.note(func(seen *seen) {
 		s.ended, seen.err = true, err

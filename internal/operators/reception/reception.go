@@ -1,6 +1,6 @@
 // Package reception says what a consumer has received, to someone who compares that with a producer's log. It only reads.
 //
-// fates.go says what has become of those messages, and sources.go how far the receivers have read.
+// fates.go says what has become of those messages, and sources.go how far the receivers have read. reach.go sums that up for a consumer that has started late.
 package reception
 
 import (

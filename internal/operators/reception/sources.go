@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/handling/hold"
 	"github.com/outbox-suite/outbox/internal/handling/position"
 )
@@ -16,14 +17,19 @@ import (
 type Lag struct {
 	// Behind is the age of CaughtUp when the report was written. It is nil if that is unknown.
 	Behind *time.Duration `json:"behind,omitempty"`
+	// Estimate is like Behind, for a source that cannot count. It goes by the age of the messages that this receiver gets.
+	Estimate *time.Duration `json:"estimate,omitempty"`
 }
 
-// LagOf returns the lag for a report that is about to be written.
-func LagOf(s *outbox.ReceiverState) Lag {
-	if behind := time.Since(s.CaughtUp); !s.CaughtUp.IsZero() && behind >= 0 {
-		return Lag{&behind}
+// LagOf returns the lag for a report that is about to be written. A zero time is unknown.
+func LagOf(caughtUp, estimate time.Time) Lag {
+	ageOf := func(t time.Time) *time.Duration {
+		if age := time.Since(t); !t.IsZero() && age >= 0 {
+			return &age
+		}
+		return nil
 	}
-	return Lag{}
+	return Lag{ageOf(caughtUp), ageOf(estimate)}
 }
 
 // A Source sums up the reports of one source's receivers.
@@ -54,7 +60,20 @@ type report struct {
 // Sources reads the receivers' reports anew. The result is sorted by name.
 func (c *Consumer) Sources(ctx context.Context) (sources []Source, _ error) {
 	asked := time.Now()
-	stored, err := c.engine.Reports(ctx, c.box.DB())
+	bySource, err := readReports(ctx, c.box)
+	if err != nil {
+		return nil, err
+	}
+	mending, err := hold.Held(ctx, c.box)
+	for _, name := range slices.Sorted(maps.Keys(bySource)) {
+		sources = append(sources, sumUp(name, bySource[name], asked, mending))
+	}
+	return sources, err
+}
+
+// readReports returns the receivers' reports by source.
+func readReports(ctx context.Context, o *outbox.Outbox) (map[string][]report, error) {
+	stored, err := engine.Of(o).Reports(ctx, o.DB())
 	if err != nil {
 		return nil, err
 	}
@@ -67,11 +86,7 @@ func (c *Consumer) Sources(ctx context.Context) (sources []Source, _ error) {
 		r.Seen, r.Running = max(row.Seen, 0), r.Running && row.Seen < position.ReportSilence
 		bySource[r.Source] = append(bySource[r.Source], r)
 	}
-	mending, err := hold.Held(ctx, c.box)
-	for _, name := range slices.Sorted(maps.Keys(bySource)) {
-		sources = append(sources, sumUp(name, bySource[name], asked, mending))
-	}
-	return sources, err
+	return bySource, nil
 }
 
 // sumUp joins the reports of one source, which were read no earlier than a time.

@@ -20,9 +20,6 @@ type arrival struct {
 	doubt  string    // why nothing shows that newer ones are on their way
 }
 
-// countDelay is how long a broker's count may take to reach the receiver.
-const countDelay = 2 * time.Second
-
 // learn takes the receivers' latest reports.
 func (a *arrival) learn(sources []reception.Source) {
 	const lacks = "messages that the consumer lacks, "
@@ -36,7 +33,7 @@ func (a *arrival) learn(sources []reception.Source) {
 	}
 	slowest := slices.MinFunc(pulled, func(x, y reception.Source) int { return x.CaughtUp.Compare(y.CaughtUp) })
 	if !slowest.CaughtUp.IsZero() {
-		a.passed = slowest.CaughtUp.Add(-countDelay)
+		a.passed = slowest.CaughtUp.Add(-reception.CountDelay)
 	}
 	for _, s := range pulled {
 		switch {
