@@ -50,6 +50,13 @@ func (t *Tables) CountAfter(ctx context.Context, pos int64, limit int) (int64, e
 	return t.number(ctx, t.e.Ordered, "SELECT COUNT(*) FROM ("+rows+") c", b)
 }
 
+// CountBefore counts the done rows that were settled before a time, up to limit.
+func (t *Tables) CountBefore(ctx context.Context, before int64, limit int) (int64, error) {
+	b := t.binds()
+	rows := t.limited("d.pos FROM {done} d WHERE d.done_at < "+b.time(before)+" ORDER BY d.done_at", limit)
+	return t.number(ctx, t.e.Ordered, "SELECT COUNT(*) FROM ("+rows+") c", b)
+}
+
 // LowestSince returns the lowest pos of the rows that were settled at or after a time, or 0. It reads their index entries.
 func (t *Tables) LowestSince(ctx context.Context, since int64) (int64, error) {
 	b := t.binds()
