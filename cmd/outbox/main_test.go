@@ -146,6 +146,7 @@ func TestNoDatabaseFile(t *testing.T) {
 		{"discard", "--all"},
 		{"replay", "--all"},
 		{"purge", "--older-than", "1h"},
+		{"subscribers", "--enable"},
 	} {
 		s.Fails(cli.ExitFailed, "", args, "does not exist", "outbox migrate")
 	}

@@ -86,7 +86,7 @@ func namesOthers(t *testing.T, stdin string, lines ...string) {
 func TestEmptyResultsNameOtherOutboxes(t *testing.T) {
 	t.Parallel()
 	namesOthers(t, "", "audit", "audit --json", "requeue --all", "discard --all --dry-run", "undo --all", "replay --all --dry-run",
-		"erase --key k", "erase --key k --dry-run", "positions", "skip --all", "reread --all",
+		"erase --key k", "erase --key k --dry-run", "positions", "subscribers", "subscribers --remove a", "skip --all", "reread --all",
 		"purge --older-than 1h --dry-run",
 		"resume --all", "pace --all --off", "expire --all --off", "pace --topic payments --rate 1")
 }

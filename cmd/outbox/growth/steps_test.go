@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -134,6 +135,13 @@ var steps = []step{
 	{need: linear, line: "move --to $DSN --to-prefix moved --dry-run"},
 	{need: linear, line: "move --to $DSN --to-prefix moved", groups: 12},
 	{need: flat, line: "purge --prefix moved --older-than 9h", says: `\b0\b`},
+	{need: linear, line: "purge --prefix billing --older-than 0 --dry-run", says: `\d{4}`},
+	{need: linear, line: "purge --prefix billing --older-than 0", says: `\d{4}`},
+
+	{need: linear, line: "subscribers --prefix moved --enable", says: `are enabled`}, // may build an index
+	{need: linear, line: "receive --prefix billing --from $DSN#prefix=moved&topics=stock --http 127.0.0.1:0", analyze: true, groups: 2, visit: caughtUp, says: `stored=$N\b`},
+	{need: linear, line: "subscribers --prefix moved", says: `billing`},
+	{need: linear, line: "subscribers --prefix moved --remove billing", says: `is removed`},
 	{need: linear, line: "purge --prefix moved --older-than 0 --dry-run", says: `\d{4}`},
 	{need: linear, line: "purge --prefix moved --older-than 0", says: `\d{4}`},
 }
@@ -204,6 +212,26 @@ func get(paths ...string) func(*testing.T, string) {
 
 func post(t *testing.T, url string) {
 	request(t, http.MethodPost, url, `{"specversion":"1.0","id":"1","source":"shop","type":"order.placed","topic":"orders"}`)
+}
+
+// caughtUp waits until a receiver's source has nothing more for it.
+func caughtUp(t *testing.T, url string) {
+	none := regexp.MustCompile(`(?m)^outbox_receiver_waiting\S* 0$`)
+	await.NoError(t, "the receiver to catch up", func(ctx context.Context) error {
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/metrics", http.NoBody)
+		if err != nil {
+			return err
+		}
+		response, err := http.DefaultClient.Do(r)
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close()
+		if metrics, err := io.ReadAll(response.Body); err != nil || none.Match(metrics) {
+			return err
+		}
+		return errors.New("messages wait")
+	})
 }
 
 // request repeats a request until the command serves it.

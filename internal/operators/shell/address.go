@@ -19,7 +19,7 @@ var (
 
 // suggested lists how the commands begin that the library suggests for one outbox. A driver or a broker may repeat
 // any text in its error, so no others count.
-var suggested = []string{"migrate", "schema", "status", "parked", "find", "positions", "pause", "resume", "pace", "skip", "reread", "discard --id"}
+var suggested = []string{"migrate", "schema", "status", "parked", "find", "positions", "pause", "resume", "pace", "skip", "reread", "discard --id", "subscribers"}
 
 // A piece is a part of a text.
 type piece struct {

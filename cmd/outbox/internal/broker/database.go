@@ -33,6 +33,9 @@ var databaseKind = kind{
 	publisherForm: form{"postgres://host/db#prefix=billing", `into the consumer's own outbox, with the DSN of any engine;
 accepted when committed; the options prefix, schema,
 max_backlog and max_payload follow a #`},
+	sourceForm: form{"postgres://host/db#topics=orders,refunds", `a producer's outbox, with the DSN of any engine; see
+outbox subscribers; further options after the #: name,
+prefix, schema, source`},
 }
 
 // IsDatabase reports whether a publisher's URL is a DSN.
@@ -54,10 +57,10 @@ type direct struct {
 	lanes    int
 }
 
-var firstOption = regexp.MustCompile(`^#(prefix|schema|max_backlog|max_payload|topics|topic_prefix|source)=`)
+var firstOption = regexp.MustCompile(`^#(prefix|schema|max_backlog|max_payload|topics|topic_prefix|source|name)=`)
 
-// cutOptions splits a publisher's DSN at the # before its options. MySQL's form and pairs allow a # in the password too.
-func cutOptions(publish string) (dsn, options string) {
+// CutOptions splits a DSN at the # before its options. MySQL's form and pairs allow a # in the password too.
+func CutOptions(publish string) (dsn, options string) {
 	i := strings.LastIndex(publish, "#")
 	if i < 0 || strings.Contains(publish[i:], "@") {
 		return publish, ""
@@ -71,15 +74,19 @@ func cutOptions(publish string) (dsn, options string) {
 // parseDatabase reads a DSN with the known options, and opens nothing. The query belongs to the driver, so options follow a #.
 func (b *brokerURL) parseDatabase(url string, known ...string) (server database.Server, tables database.Target) {
 	var query string
-	server.DSN, query = cutOptions(url)
+	server.DSN, query = CutOptions(url)
 	if server.Engine, b.err = database.EngineOf(server.DSN); b.err != nil {
 		return server, tables
 	}
 	b.scheme = server.Engine.Name
 	b.parseOptions(query, known...)
 	if last := len(known) - 1; b.err != nil { // the error may quote a part of the password
-		b.err = fmt.Errorf("%s: what follows the # is wrong: give %s and %s at most once, as in #prefix=billing&schema=app, and percent-encode any other #",
-			b.scheme, strings.Join(known[:last], ", "), known[last])
+		example := "prefix=billing&schema=app"
+		if b.receives {
+			example = "topics=orders,refunds&schema=app"
+		}
+		b.err = fmt.Errorf("%s: what follows the # is wrong: give %s and %s at most once, as in #%s, and percent-encode any other #",
+			b.scheme, strings.Join(known[:last], ", "), known[last], example)
 	}
 	if m := misplacedOption.FindStringSubmatch(server.DSN); m != nil {
 		b.failf("option %s is not the driver's: write it after a #, as in #%[1]s=VALUE", m[1])

@@ -15,7 +15,7 @@ import (
 // kinds lists all that the command can publish to or receive from, in the order of the help.
 var kinds = []kind{
 	stdoutKind, fileKind, webhookKind, natsKind, kafkaKind, redisKind, rabbitKind,
-	sqsKind, snsKind, pubsubKind, amqp1Kind, serviceBusKind, databaseKind, discardKind,
+	sqsKind, snsKind, pubsubKind, amqp1Kind, serviceBusKind, databaseKind, subscribersKind, discardKind,
 }
 
 // A kind is a broker, or something else that a URL can name.

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox/internal/operators/control"
@@ -17,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/publish/redis"
 	"github.com/outbox-suite/outbox/publish/sns"
 	"github.com/outbox-suite/outbox/publish/sqs"
+	"github.com/outbox-suite/outbox/publish/subscription"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -25,19 +27,20 @@ import (
 // This is the only package that links every publisher.
 func TestEveryPublisherHasAKind(t *testing.T) {
 	byKind := map[string][]relay.Publisher{
-		"amqp1":    {new(amqp1.Publisher)},
-		"database": {new(receive.Receiver), new(route)},
-		"discard":  {discard.New()},
-		"file":     {new(file.Publisher)},
-		"kafka":    {new(kafka.Publisher)},
-		"nats":     {new(nats.Publisher)},
-		"pubsub":   {new(pubsub.Publisher)},
-		"rabbitmq": {new(rabbitmq.Publisher)},
-		"redis":    {new(redis.Publisher)},
-		"sns":      {new(sns.Publisher)},
-		"sqs":      {new(sqs.Publisher)},
-		"stdout":   {new(file.Stream)},
-		"webhook":  {new(webhook.Publisher), webhook.Hosts{}, new(webhook.Hosts)},
+		"amqp1":       {new(amqp1.Publisher)},
+		"database":    {new(receive.Receiver), new(route)},
+		"discard":     {discard.New()},
+		"file":        {new(file.Publisher)},
+		"kafka":       {new(kafka.Publisher)},
+		"nats":        {new(nats.Publisher)},
+		"pubsub":      {new(pubsub.Publisher)},
+		"rabbitmq":    {new(rabbitmq.Publisher)},
+		"redis":       {new(redis.Publisher)},
+		"sns":         {new(sns.Publisher)},
+		"sqs":         {new(sqs.Publisher)},
+		"stdout":      {new(file.Stream)},
+		"subscribers": {subscription.NewPublisher()},
+		"webhook":     {new(webhook.Publisher), webhook.Hosts{}, new(webhook.Hosts)},
 
 		control.OtherBroker: {nil, relay.PublisherFunc(nil), struct{ *kafka.Publisher }{}},
 	}
@@ -54,7 +57,7 @@ func TestEveryPublisherHasAKind(t *testing.T) {
 	}
 	noBrokers := []string{"cloudevents", "internal", "publishtest", "router", "sourcetest"}
 	for _, folder := range folders {
-		if name := folder.Name(); folder.IsDir() && byKind[name] == nil && !slices.Contains(noBrokers, name) {
+		if name := strings.Replace(folder.Name(), "subscription", "subscribers", 1); folder.IsDir() && byKind[name] == nil && !slices.Contains(noBrokers, name) {
 			t.Errorf("publish/%s has no kind: add its publisher to control.BrokerOf and to this test", name)
 		}
 	}

@@ -21,14 +21,17 @@ const ProducerOptions = `A producer's DSN takes options after a #, as in #topics
 func ParseProducer(url string) (database.Target, receive.Producer, error) {
 	b := new(brokerURL)
 	server, tables := b.parseDatabase(database.TrimDSN(url), "prefix", "schema", "source", "topic_prefix", "topics")
-	from := receive.Producer{Topics: b.list("topics"), TopicPrefix: b.options["topic_prefix"], Source: b.options["source"]}
-	if b.err == nil && from.Source != "" {
-		if cloudevents.CheckSource(from.Source) != nil { // its error may quote a part of the password
-			b.failf("option source is no URI reference: give the --source of the producer's relay")
-		}
-	}
+	from := receive.Producer{Topics: b.list("topics"), TopicPrefix: b.options["topic_prefix"], Source: b.producersSource()}
 	from.Topics = slices.Compact(slices.Sorted(slices.Values(from.Topics)))
 	return database.At(server.DSN, tables), from, cli.Usage(b.err)
+}
+
+// producersSource returns the option source.
+func (b *brokerURL) producersSource() string {
+	if b.has("source") && cloudevents.CheckSource(b.options["source"]) != nil { // its error may quote a part of the password
+		b.failf("option source is no URI reference: give the --source of the producer's relay")
+	}
+	return b.options["source"]
 }
 
 // ParseConsumer is like [ParseProducer] for a consumer's outbox.

@@ -19,6 +19,8 @@ type Source struct {
 	receive.Source
 	// Endpoint is set if the messages come as requests.
 	Endpoint *Endpoint
+	// Subscription is set if they come from a producer's outbox.
+	Subscription *Subscription
 
 	log             *slog.Logger
 	system, servers string
@@ -34,6 +36,7 @@ type Endpoint struct {
 }
 
 // OpenSource returns the source for a URL. It connects to nothing. Errors never show the URL, which may hold a secret.
+// The caller closes the pool of its Subscription, if it has one.
 func OpenSource(p *cli.Process, url string, log *slog.Logger) (*Source, error) {
 	url = secret.Trim(url)
 	b := newURL(p, url)
@@ -42,12 +45,14 @@ func OpenSource(p *cli.Process, url string, log *slog.Logger) (*Source, error) {
 	switch {
 	case url == "":
 		return nil, cli.Usagef("no source: set OUTBOX_FROM or give --from, one of\n%s", SourceForms())
-	case IsDatabase(url):
-		return nil, cli.Usagef("a database is not a source: run its relay with this outbox's DSN as --publish")
-	case open == nil || b.rest == "":
-		return nil, cli.Usagef("source is unknown: use one of\n%s", SourceForms())
 	case HasSchemaName(url):
 		return nil, cli.Usagef("%s does not work in a source: write the name", shop.SchemaName)
+	case IsSubscription(url):
+		return openSubscription(url)
+	case kindOf(url).system == subscribersKind.system:
+		return nil, cli.Usagef("subscribers: is for the producer's relay: give the producer's DSN, as in postgres://host/db#topics=orders")
+	case open == nil || b.rest == "":
+		return nil, cli.Usagef("source is unknown: use one of\n%s", SourceForms())
 	}
 	s := &Source{system: System(url), log: log}
 	var err error
@@ -65,10 +70,13 @@ func OpenSource(p *cli.Process, url string, log *slog.Logger) (*Source, error) {
 	return s, nil
 }
 
-// NeedsName reports whether the source names its group, durable or queue after the consumer.
+// System returns the source's kind of broker, or its producer's engine.
+func (s *Source) System() string { return s.system }
+
+// NeedsName reports whether the source names its group, durable, queue or subscriber after the consumer.
 func (s *Source) NeedsName() bool { return s.group == "" && s.Endpoint == nil }
 
-// Shares reports whether s and other would each get only some of the same messages, when they run for
+// Shares reports whether s and other have one place at a broker or a producer, when they run for
 // the consumers name and otherName. It compares only the URLs' text.
 func (s *Source) Shares(name string, other *Source, otherName string) bool {
 	sameBroker := s.system == other.system && strings.EqualFold(s.servers, other.servers)

@@ -15,7 +15,7 @@ func TestSourcesAreRefused(t *testing.T) {
 		"stdout:":                          "source is unknown",
 		"hunter2":                          "source is unknown",
 		"rabbitmq://u:hunter2@h":           "source is unknown",
-		"postgres://u:hunter2@h/db":        "a database is not a source",
+		"postgres://u:hunter2@h/db":        "option topics is missing",
 		"nats://h":                         "?stream=ORDERS",
 		"nats://h?stream={schema}":         "does not work in a source",
 		"nats://h?stream=S&prefix=hunter2": `option "prefix" is only for publishers`,

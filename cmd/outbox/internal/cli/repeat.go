@@ -41,8 +41,8 @@ func (s *single) IsBoolFlag() bool {
 
 // remedies holds the advice for flags whose second value usually has a particular aim.
 var remedies = map[string]string{
-	"publish": "an outbox has one destination. To reach two, let both subscribe at one broker, give each its own outbox, " +
-		"or use a router in Go; see docs/deliver/publishers.md",
+	"publish": "an outbox has one destination. To reach two, let both subscribe, to this outbox or at one broker, give each its own outbox, " +
+		"or use a router in Go; see outbox subscribers --help and docs/deliver/publishers.md",
 }
 
 // watchRepeats watches the flags while fs parses them. Call end after that. It fails if a flag that takes one value

@@ -27,10 +27,11 @@ var Audit = cli.Command{
 	Keywords: "history audit-log",
 	Help: `
 Lists the changes that operators made, newest first: each requeue, edit, discard,
-undo, replay, catch-up, skip, reread, purge, erase, pause, resume, pace, expire, takeover
-and drop of partitions. What relays do by themselves is not listed. An action without an end is
-still running or its process died, so it is unknown how much it changed. A failed one
-shows "at least", and has at_least in JSON: its last step may have been committed too.
+undo, replay, catch-up, skip, reread, purge, erase, pause, resume, pace, expire, takeover,
+removal of a subscriber and drop of partitions. What relays do by themselves is not
+listed. An action without an end is still running or its process died, so it is unknown
+how much it changed. A failed one shows "at least", and has at_least in JSON: its last
+step may have been committed too.
 
 The table shortens a list of over ten ids. --json has all that the log has: about 45
 for each action, and the number of all. The log never has the value of a --header.` + scope.Help,

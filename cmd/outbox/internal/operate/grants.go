@@ -10,8 +10,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
-const readerFlag = sqlstore.ReaderRole + "-role"
-
 // grantFlags holds the flags that go with schema --grants.
 type grantFlags struct {
 	plain bool
@@ -25,7 +23,8 @@ func (g *grantFlags) define(fs *flag.FlagSet) {
 	for _, role := range sqlstore.Roles {
 		g.defineName(fs, role+"-role", "the `name` of the "+role+"'s user or role; default: --role, or outbox_"+role)
 	}
-	g.defineName(fs, readerFlag, "the `name` of a user or role that may only read the messages, for catch-up and verify; default: none")
+	g.defineName(fs, sqlstore.ReaderRole+"-role", "the `name` of a user or role that may only read the messages, for catch-up and verify; default: none")
+	g.defineName(fs, sqlstore.SubscriberRole+"-role", "the `name` of a user or role that may read the finished messages of every topic, and report its progress; default: none")
 }
 
 func (g *grantFlags) defineName(fs *flag.FlagSet, flagName, usage string) {
@@ -46,8 +45,10 @@ func (g *grantFlags) options() dialect.GrantOptions {
 			}
 		}
 	}
-	if name, ok := g.names[readerFlag]; ok {
-		names[sqlstore.ReaderRole] = name
+	for _, role := range sqlstore.OptionalRoles {
+		if name, ok := g.names[role+"-role"]; ok {
+			names[role] = name
+		}
 	}
 	return dialect.GrantOptions{Names: names, Plain: g.plain}
 }

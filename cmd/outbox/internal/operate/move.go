@@ -29,11 +29,11 @@ var Move = cli.Command{
 	Name: "move", Summary: "move an outbox to another database or engine",
 	Keywords: "port transfer",
 	Help: `
-Carries all messages, revisions, inboxes and the audit to an empty outbox on any
-engine, and creates its tables if they are missing. It closes both sides to writes,
-copies the rows, compares them and opens the target. The source stays closed and says
-where the outbox went. Both users must own their tables and be allowed to create
-triggers.
+Carries all messages, revisions, inboxes, subscribers and the audit to an empty outbox
+on any engine, and creates its tables if they are missing. It closes both sides to
+writes, copies the rows, compares them and opens the target. The source stays closed
+and says where the outbox went. Both users must own their tables and be allowed to
+create triggers. Afterwards, give each subscriber the target's DSN.
 
 Each consumer has an outbox of its own, which needs its own move. The dry run and
 the move name those of the schema that stay behind, with their commands.
@@ -299,6 +299,9 @@ func (r *moveRun) print(p *cli.Process, report move.Report, behind []leftOutbox)
 		rows = append(rows, row("losses", report.Losses))
 		p.Tell("scheduled includes the notices of losses; see outbox status on the target\n")
 	}
+	if report.Subscribers > 0 {
+		rows = append(rows, row("subscribers", report.Subscribers))
+	}
 	if report.Collided > 0 {
 		p.Tell("forwarded messages that are dead because their id was already waiting: %d; see outbox parked on the target\n", report.Collided)
 	}
@@ -313,6 +316,15 @@ func (r *moveRun) print(p *cli.Process, report move.Report, behind []leftOutbox)
 	}
 	if err := cli.Table(p.Stdout, rows); err != nil {
 		return err
+	}
+	if report.Subscribers > 0 {
+		came := "came"
+		if r.dryRun {
+			came = "would come"
+		}
+		if _, err := fmt.Fprintf(p.Stdout, "\nThe subscribers %s along. After the move, give each the target's DSN and a login there.\n", came); err != nil {
+			return err
+		}
 	}
 	for _, left := range behind {
 		if _, err := fmt.Fprint(p.Stdout, "\n", left.text()); err != nil {

@@ -38,7 +38,8 @@ own instead: run outbox migrate --schema NAME.
 With --grants it instead prints the least privileges for four roles: producer, relay,
 operator and consumer. --role gives them all to one existing user; on MySQL, write
 USER@HOST. Add --plain unless you call the routines or use Citus. --reader-role adds a
-fifth role, with which a consumer reads this outbox to catch up or to verify.
+role with which a consumer reads this outbox to catch up or to verify. --subscriber-role
+adds one for subscribers. Both can read every topic.
 
 Write a role's name without SQL quotes. On PostgreSQL, case matters. On MySQL, the
 host follows the last @, and is % by default. On SQL Server, name the database user,
@@ -54,7 +55,7 @@ not the server login. On Oracle, a name that needs no quotes becomes upper case.
   outbox schema --engine postgres --grants --plain --role orders-api`,
 	FlagGroups: []cli.FlagGroup{
 		{Title: "Script flags", Names: "engine tool from routines grants partition-done"},
-		{Title: "Grant flags", Names: "plain role producer-role relay-role operator-role consumer-role reader-role"},
+		{Title: "Grant flags", Names: "plain role producer-role relay-role operator-role consumer-role reader-role subscriber-role"},
 	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var t database.Target

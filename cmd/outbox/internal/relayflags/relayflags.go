@@ -67,7 +67,7 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 			return nil
 		})
 	}
-	fs.StringVar(&c.Publish, "publish", "", "the `URL` to publish to: a broker, http(s):, a DSN, stdout:, file: or discard:; docs/deliver/publishers.md has the options; default: OUTBOX_PUBLISH")
+	fs.StringVar(&c.Publish, "publish", "", "the `URL` to publish to: a broker, http(s):, a DSN, subscribers:, stdout:, file: or discard:; docs/deliver/publishers.md has the options; default: OUTBOX_PUBLISH")
 	fs.StringVar(&c.Source, "source", cloudevents.DefaultSource, "the `URI` reference that every CloudEvent has as its source")
 	fs.BoolVar(&c.Relay.UntilEmpty, "until-empty", false, "exit with 0 when nothing is ready or due; dead, held and future messages may remain")
 	duration(&c.Timeout, "timeout", "with --until-empty, give up after this `duration`, stop within --grace, and exit with 1; default: none")
@@ -157,9 +157,9 @@ var launched = time.Now()
 
 func (c *Flags) defineReceiver(fs *flag.FlagSet) {
 	r := &c.Receive
-	fs.StringVar(&c.From, "from", "", "the source's `URL`: a broker, or http(s): to listen for webhooks; default: OUTBOX_FROM")
+	fs.StringVar(&c.From, "from", "", "the source's `URL`: a broker, a producer's DSN with #topics=, or http(s): to listen for webhooks; default: OUTBOX_FROM")
 	fs.StringVar(&r.Name, "name", "", "the consumer's `name`, the same for all its instances; default: the prefix")
-	fs.Func("start", "where a new consumer begins, on Kafka, NATS and Redis: oldest, now or a `time` such as 2026-01-31T15:04:05Z (default oldest)", func(s string) (err error) {
+	fs.Func("start", "where a new consumer begins, on Kafka, NATS, Redis and a producer's outbox: oldest, now or a `time` such as 2026-01-31T15:04:05Z (default oldest)", func(s string) (err error) {
 		s = strings.TrimSpace(s)
 		switch strings.ToLower(s) {
 		case "oldest":

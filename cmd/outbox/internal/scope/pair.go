@@ -30,7 +30,7 @@ needs no more than the reader's role of outbox schema --grants.
 ` + broker.ProducerOptions + `
 
 The consumer's DSN takes prefix and schema. A shop file has these settings itself, and
-the topics too if the consumer's entry names its producers.`
+the topics too if the consumer's entry names its producers, or subscribes to one.`
 
 // PairFlags holds the flags that choose a producer, one of its consumers, and the topics between them.
 type PairFlags struct {
@@ -232,6 +232,9 @@ func (f *PairFlags) complete(ctx context.Context, p *cli.Process, pair *Pair) (e
 		pair.Receive = consumer.entry.Flags.Receive
 		if producer.entry != nil {
 			from.Topics = consumer.entry.TopicsFrom(producer.Name)
+			if consumer.entry.SubscribesTo(producer.Name) { // its messages never pass the broker
+				from.TopicPrefix = ""
+			}
 		}
 	}
 	if len(f.topics) > 0 {

@@ -21,13 +21,13 @@ import (
 
 // Receive is the command outbox receive.
 var Receive = cli.Command{
-	Name: "receive", Summary: "consume from a broker into an outbox, with deduplication",
+	Name: "receive", Summary: "consume from a broker or an outbox, with deduplication",
 	Keywords: "consume consumer subscribe inbox dedup dedupe deduplicate deduplication idempotency",
 	Help: `
-Takes messages from a broker, stores each once in a consumer's own outbox, and only
-then acknowledges them. A relay on that outbox calls the service, in order per key,
-with retries and dead letters. Any number of receivers may run. --from takes these
-URLs:
+Takes messages from a broker or a producer's outbox, stores each once in a consumer's
+own outbox, and only then acknowledges them. A relay on that outbox calls the service,
+in order per key, with retries and dead letters. Any number of receivers may run.
+--from takes these URLs:
 
 ` + broker.SourceForms() + `
 Options for TLS and logins are those of --publish; see docs/deliver/publishers.md. The group,
@@ -35,6 +35,10 @@ durable or queue is named after the consumer. A new one starts at the oldest mes
 One that exists goes on where it is, even with a new database or --start. Give
 each consumer its own --prefix or --name, or they would split the messages. You
 create the queues of SQS and the subscriptions of Pub/Sub yourself.
+
+With a DSN, the consumer subscribes to that outbox, under its own name or the option
+name. The options prefix and schema say where the producer's tables are, and source is
+the CloudEvents source of its messages. The producer may be down at the start.
 
 What cannot be decoded is stored too, and the relay makes it dead. After a requeue, a
 receiver decodes it again. If the broker has lost messages, outbox status shows that
@@ -60,7 +64,9 @@ the setting "from"; see outbox config.`,
   outbox migrate
   outbox receive --from 'nats://localhost:4222?stream=ORDERS' &
   outbox relay --publish 'http://localhost:8080/events#allow=127.0.0.1' \
-    --inbox-retention 720h`,
+    --inbox-retention 720h
+
+  OUTBOX_FROM='mysql://billing@db/shop#topics=orders,refunds' outbox receive`,
 	FlagGroups: []cli.FlagGroup{
 		{Title: "Common flags", Names: "from name start producer"},
 		{Title: "Receiver flags", Names: "max-backlog max-payload owner"},
@@ -93,6 +99,9 @@ func (r *receiving) open() (err error) {
 	}
 	if _, err := r.Target.Engine(r.p); err != nil && r.Target.DSN == "" && r.p.Getenv("OUTBOX_CONFIG") != "" {
 		return cli.Usagef("%w; the receivers of a shop file run in outbox relay --config", err)
+	}
+	if r.source.Subscription.Is(r.Target.DSN, r.Target) {
+		return broker.ErrOwnSource
 	}
 	if r.source.NeedsName() && r.Consumer() == "" {
 		return cli.Usagef("the consumer has no name, so it could split the messages with another: give --name or --prefix, for example billing")
@@ -131,6 +140,9 @@ func (r *receiving) close() {
 	if r.o != nil {
 		r.o.Close()
 	}
+	if r.source != nil && r.source.Subscription != nil {
+		_ = r.source.Subscription.Server.DB.Close() // the source has ended
+	}
 	for _, from := range r.Receive.Producers {
 		_ = from.Outbox.DB().Close() // it was only read
 	}
@@ -155,12 +167,16 @@ func (r *receiving) page(_ context.Context, cfg ui.Config) (webPage, error) {
 
 func (r *receiving) run(ctx context.Context) error {
 	began := time.Now()
+	source, err := r.source.For(ctx, r.o)
+	if err != nil {
+		return err
+	}
 	r.logger.InfoContext(ctx, "database is ready", "engine", r.o.Dialect().Name(), "server", r.o.Found.Server, "schema", r.o.Found.Schema, "lanes", r.o.Tables().Lanes)
 	r.logger.InfoContext(ctx, broker.PurgeAdvice)
 	if r.probed != nil {
 		defer r.watchDatabase(ctx)()
 	}
-	if err := runReceiver(ctx, r.receiver, r.source, r.logger); err != nil {
+	if err := runReceiver(ctx, r.receiver, source, r.logger); err != nil {
 		return err
 	}
 	s := r.receiver.State()

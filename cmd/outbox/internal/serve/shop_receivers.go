@@ -84,6 +84,10 @@ func (r *shopFleet) receive(ctx context.Context, in *intake, log *slog.Logger) e
 	if err != nil {
 		return err
 	}
+	source, err := e.Source.For(call, o)
+	if err != nil {
+		return err
+	}
 	cfg := e.Receive
 	cfg.Owner, cfg.Logger = r.Relay.Owner, advising(log, shell.Place{Flags: shell.InShop(r.ShopFile, e.Name)})
 	receiver, err := receive.New(o.Outbox, cfg)
@@ -104,5 +108,5 @@ func (r *shopFleet) receive(ctx context.Context, in *intake, log *slog.Logger) e
 		defer r.site.more.Delete(registry)
 	}
 	in.receiver.Store(&probedReceiver{Receiver: receiver, outbox: o.Outbox})
-	return runReceiver(ctx, receiver, e.Source, log)
+	return runReceiver(ctx, receiver, source, log)
 }

@@ -45,7 +45,7 @@ func (s *Served) checkSharing(others []*Served) error {
 		if err := cmp.Or(s.checkSources(other), s.checkLeftAlone(other), other.checkLeftAlone(s)); err != nil {
 			return err
 		}
-		if other.DB == s.DB && (s.Source != nil && other.Sleep > 0 || other.Source != nil && s.Sleep > 0) {
+		if other.Sleep > 0 && s.keepsAwake(other) || s.Sleep > 0 && other.keepsAwake(s) {
 			return s.file.errorf("%s and %s share a database, and a receiver keeps it awake: remove sleep", other.Name, s.Name)
 		}
 		if s.Publisher == nil || other.Publisher == nil {

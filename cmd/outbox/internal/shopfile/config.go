@@ -29,8 +29,10 @@ var Command = cli.Command{
 A shop file is a YAML file that names many outboxes: those of several services, or one
 for each tenant. Give it as --config of relay, status and other commands. Its settings
 are the flags of outbox relay and outbox receive. An entry with "from" has a receiver,
-and one with "publish: none" has no relay. A receiver mends its losses from the
-entries that it names with their topics, as in "producers: {orders: [orders]}". See docs/deliver/shop.md.
+and one with "publish: none" has no relay. "from" may name another entry, as in
+"from: orders#topics=orders,refunds", to subscribe to it. A receiver mends its losses
+from the entries that it names with their topics, as in "producers: {orders: [orders]}".
+See docs/deliver/shop.md.
 
 "example" prints a file to start from.
 
@@ -73,7 +75,14 @@ func checkShopFile(p *cli.Process, path string) error {
 		if strings.Contains(e.Schema, "%") {
 			p.Tell("%v\n", e.file.at("schema").errorf("%% is taken as part of the schema's name: write * for a pattern"))
 		}
-		row(e.Name, e.Dialect.Name(), cmp.Or(e.Schema, "-"), cmp.Or(broker.System(e.publish), none), cmp.Or(broker.System(e.from), "-"))
+		from, _, isEntry := e.file.namedSource()
+		switch {
+		case e.Source == nil:
+			from = "-"
+		case !isEntry:
+			from = e.Source.System()
+		}
+		row(e.Name, e.Dialect.Name(), cmp.Or(e.Schema, "-"), cmp.Or(broker.System(e.publish), none), cli.Printable(from))
 	}
 	return w.Flush()
 }

@@ -3,6 +3,7 @@ package shopfile
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -45,11 +46,18 @@ type Served struct {
 	Source     *broker.Source // nil if the entry has no receiver
 	Receive    receive.Config
 
+	subscription *broker.Subscription // nil unless its source is an outbox
+
 	file    *Entry
 	client  *client // nil if the entry has no relay
 	from    string  // the source's URL
 	publish string  // the publisher's URL, as given
 	site    database.Site
+}
+
+// uses reports whether db is the pool of s, or of the outbox that it subscribes to.
+func (s *Served) uses(db *sql.DB) bool {
+	return s.DB == db || s.subscription != nil && s.subscription.Server.DB == db
 }
 
 // EntriesOf returns the entries that have a relay, for package shop.
@@ -118,6 +126,9 @@ func (l *Loader) loadEntry(e *Entry, all []*Entry) (*Served, error) {
 	if err == nil && e.Receives() {
 		s.from, err = e.url(l.P, "from")
 	}
+	if err == nil && e.Receives() {
+		s.subscription, err = l.subscriptionOf(e, s.from, all)
+	}
 	if err == nil {
 		s.Receive = e.Flags.Receive
 		s.Receive.Producers, err = l.producersOf(e, all)
@@ -126,7 +137,7 @@ func (l *Loader) loadEntry(e *Entry, all []*Entry) (*Served, error) {
 		return nil, err
 	}
 	for _, old := range l.Served {
-		if old.Name == e.Name && old.DB == server.DB && old.client == s.client && old.publish == s.publish && old.from == s.from &&
+		if old.Name == e.Name && old.DB == server.DB && old.client == s.client && old.publish == s.publish && old.from == s.from && old.subscription.Equal(s.subscription) &&
 			old.Schema == s.Schema && old.file.inheritsPublish == e.inheritsPublish && slices.EqualFunc(old.Receive.Producers, s.Receive.Producers, sameProducer) &&
 			maps.EqualFunc(old.file.settings, e.settings, func(a, b setting) bool { return a.value == b.value }) {
 			old.file = e // its line numbers may have changed
@@ -180,12 +191,24 @@ func (l *Loader) addRelay(s *Served) (err error) {
 }
 
 // pool returns the database of e.
-func (l *Loader) pool(e *Entry) (database.Server, error) {
+func (l *Loader) pool(e *Entry) (s database.Server, _ error) {
+	dsn, err := e.url(l.P, "dsn")
+	if err != nil {
+		return s, err
+	}
+	if s, err = l.server(dsn); err != nil {
+		return s, e.at("dsn").errorf("%w", err)
+	}
+	return s, nil
+}
+
+// server returns the database of a DSN.
+func (l *Loader) server(dsn string) (database.Server, error) {
 	if l.pools == nil {
 		l.pools = make(Pools)
 	}
 	known := len(l.pools)
-	s, err := l.pools.Open(l.P, e)
+	s, err := l.pools.open(dsn)
 	if err != nil || len(l.pools) == known {
 		return s, err
 	}
@@ -204,7 +227,7 @@ func (l *Loader) pool(e *Entry) (database.Server, error) {
 // in them, so it ignores errors.
 func (l *Loader) CloseUnused(list []*Served) {
 	for dsn, db := range l.pools {
-		if !slices.ContainsFunc(list, func(e *Served) bool { return e.DB == db }) {
+		if !slices.ContainsFunc(list, func(e *Served) bool { return e.uses(db) }) {
 			_ = db.Close()
 			delete(l.pools, dsn)
 		}

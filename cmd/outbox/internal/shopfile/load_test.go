@@ -154,3 +154,69 @@ outboxes:
 		}
 	}
 }
+
+// A subscriber restarts when its producer's entry changes, and the loader closes the pools that no source reads any more.
+func TestSubscriptionsFollowAReload(t *testing.T) {
+	t.Parallel()
+	text := `
+outboxes:
+  billing: {dsn: 'postgres://db.invalid/b', prefix: billing, from: 'tenants/t1#topics=orders'}
+  tenants: {dsn: 'postgres://db.invalid/x', schema: t*, prefix: one, workers: 2, publish: 'subscribers:', source: '/t/{schema}'}`
+	file := cmdtest.File(t, text)
+	r := &Loader{P: &cli.Process{Getenv: func(string) string { return "" }}, Flags: &relayflags.Flags{ShopFile: file}}
+	defer r.CloseUnused(nil)
+	load := func() *Served {
+		t.Helper()
+		list, err := r.Load()
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Served = list
+		r.CloseUnused(list)
+		return list[0]
+	}
+	billing := load()
+	from := billing.Source.Subscription
+	if got, want := fmt.Sprintln(from.Tables.Schema, from.Tables.Prefix, from.Topics, from.Source), "t1 one [orders] /t/t1\n"; got != want {
+		t.Errorf("the producer is %q, want %q", got, want)
+	}
+	for _, c := range []struct {
+		old, new string
+		restarts bool
+		pools    int
+	}{
+		{"workers: 2", "workers: 3", false, 2},
+		{"db.invalid/x", "db.invalid/y", true, 2},
+		{"prefix: one", "prefix: two", true, 2},
+		{"/t/", "/u/", true, 2},
+		{"tenants/t1", "mysql://db.invalid/z", true, 3},
+		{"workers: 3", "workers: 4", false, 3},
+		{"mysql://db.invalid/z", "tenants/t2", true, 2},
+	} {
+		text = strings.Replace(text, c.old, c.new, 1)
+		cmdtest.WriteFile(t, file, text)
+		before := billing
+		if billing = load(); (billing != before) != c.restarts || len(r.pools) != c.pools {
+			t.Errorf("with %s, the consumer restarts: %t, with %d pools; want %t and %d", c.new, billing != before, len(r.pools), c.restarts, c.pools)
+		}
+	}
+}
+
+// The options of a DSN are no part of the paths in it.
+func TestPathsBeforeOptions(t *testing.T) {
+	t.Parallel()
+	const options = "#topics=a&source=https://shop.example/"
+	for from, want := range map[string]string{
+		"sqlite:orders.db":                 "orders.db",
+		"postgres://h/x?password_file=pw":  "pw",
+		"host=h dbname=x password_file=pw": "pw'",
+	} {
+		entries, err := Read(cmdtest.File(t, "outboxes: {a: {from: '"+from+options+"'}}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := entries[0].url(nil, "from"); err != nil || got == from+options || !strings.HasSuffix(got, want+options) {
+			t.Errorf("%s: got %q and %v, want an absolute path and the same options", from, got, err)
+		}
+	}
+}

@@ -20,10 +20,18 @@ func (pools Pools) Close() {
 
 // Open returns the database of e. It does not connect.
 func (pools Pools) Open(p *cli.Process, e *Entry) (s database.Server, err error) {
-	s.DSN, err = e.url(p, "dsn")
+	dsn, err := e.url(p, "dsn")
 	if err != nil {
 		return s, err
 	}
+	if s, err = pools.open(dsn); err != nil {
+		return s, e.at("dsn").errorf("%w", err)
+	}
+	return s, nil
+}
+
+func (pools Pools) open(dsn string) (s database.Server, err error) {
+	s.DSN = dsn
 	s.Engine, err = database.EngineOf(s.DSN)
 	if err == nil {
 		_, err = s.Engine.Path(s.DSN)
@@ -32,11 +40,10 @@ func (pools Pools) Open(p *cli.Process, e *Entry) (s database.Server, err error)
 	if err == nil && s.DB == nil {
 		s.DB, err = s.Engine.Open(s.DSN)
 	}
-	if err != nil {
-		return s, e.at("dsn").errorf("%w", err)
+	if err == nil {
+		pools[s.DSN] = s.DB
 	}
-	pools[s.DSN] = s.DB
-	return s, nil
+	return s, err
 }
 
 // On returns the entry for package shop, without publisher and relay.

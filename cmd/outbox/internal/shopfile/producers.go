@@ -9,6 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/internal/operators/schemaglob"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -65,6 +66,10 @@ func (e *Entry) TopicsFrom(producer string) []string {
 			return named.topics
 		}
 	}
+	if name, options, ok := e.namedSource(); ok && name == producer {
+		s, _ := broker.ParseSubscriptionTo(name, options) // a check of the file reports a mistake
+		return s.Topics
+	}
 	return nil
 }
 
@@ -95,36 +100,51 @@ func (l *Loader) producersOf(e *Entry, all []*Entry) (list []receive.Producer, _
 }
 
 func (l *Loader) producer(named namedProducer, consumer *Entry, all []*Entry) (from receive.Producer, _ error) {
-	name, schema, isTenant := strings.Cut(named.name, "/")
-	at := slices.IndexFunc(all, func(e *Entry) bool { return e.Name == name })
-	switch {
-	case at < 0:
-		return from, named.errorf("the producer %s is not in this file: add an entry with its dsn, and with publish: none if another process serves it", cli.Shown(name))
-	case all[at] == consumer:
-		return from, named.errorf("%s cannot be its own producer: name the outbox that sends the messages", name)
-	}
-	e := all[at]
-	server, err := l.pool(e)
+	o, err := l.outboxNamed(named.place, named.name, consumer, all)
 	if err != nil {
 		return from, err
 	}
-	tables, d := e.Flags.Target, server.Engine.Dialect()
-	switch isPattern := schemaglob.Is(d, tables.Schema); {
-	case isPattern && (!isTenant || schemaglob.Is(d, schema) || !schemaglob.Match(schemaglob.Fold(d, tables.Schema), schemaglob.Fold(d, schema))):
-		return from, named.errorf("the producer %s is a pattern: name each of its outboxes that the consumer gets messages from, as %[1]s/SCHEMA", name)
-	case isPattern:
-		tables.Schema = schema
-	case isTenant:
-		return from, named.errorf("the producer %s is no pattern: name it without a slash", name)
-	}
 	from.Topics = named.topics
-	if from.TopicPrefix, from.Source, err = e.Publishes(l.P, tables.Schema); err != nil {
+	if from.TopicPrefix, from.Source, err = o.entry.Publishes(l.P, o.tables.Schema); err != nil {
 		return from, err
 	}
-	if from.Outbox, err = server.Outbox(tables); err != nil {
-		return from, e.blame(err)
+	if from.Outbox, err = o.server.Outbox(o.tables); err != nil {
+		return from, o.entry.blame(err)
 	}
 	return from, nil
+}
+
+// A namedOutbox is an entry of the file, or one outbox of a pattern.
+type namedOutbox struct {
+	entry  *Entry
+	server database.Server
+	tables database.Target
+}
+
+// outboxNamed returns the producer that a consumer names in the line at.
+func (l *Loader) outboxNamed(at place, full string, consumer *Entry, all []*Entry) (o namedOutbox, err error) {
+	name, schema, isTenant := strings.Cut(full, "/")
+	i := slices.IndexFunc(all, func(e *Entry) bool { return e.Name == name })
+	switch {
+	case i < 0:
+		return o, at.errorf("the producer %s is not in this file: add an entry with its dsn, and with publish: none if another process serves it", cli.Shown(name))
+	case all[i] == consumer:
+		return o, at.errorf("%s cannot be its own producer: name the outbox that sends the messages", name)
+	}
+	o.entry, o.tables = all[i], all[i].Flags.Target
+	if o.server, err = l.pool(o.entry); err != nil {
+		return o, err
+	}
+	d := o.server.Engine.Dialect()
+	switch isPattern := schemaglob.Is(d, o.tables.Schema); {
+	case isPattern && (!isTenant || schemaglob.Is(d, schema) || !schemaglob.Match(schemaglob.Fold(d, o.tables.Schema), schemaglob.Fold(d, schema))):
+		return o, at.errorf("the producer %s is a pattern: name each of its outboxes that the consumer gets messages from, as %[1]s/SCHEMA", name)
+	case isPattern:
+		o.tables.Schema = schema
+	case isTenant:
+		return o, at.errorf("the producer %s is no pattern: name it without a slash", name)
+	}
+	return o, nil
 }
 
 // sameProducer reports whether a reload may keep a in place of b. The consumer's own settings have the topics.

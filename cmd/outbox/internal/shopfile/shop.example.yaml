@@ -29,6 +29,12 @@ outboxes:
     producers: {orders: [orders]}     # and their topics: it mends a loss from them
     publish: http://localhost:8080/events#allow=127.0.0.1
 
+  stock:                              # a subscriber, which needs no broker
+    dsn: sqlite:stock.db
+    prefix: stock
+    from: orders#topics=orders,refunds          # an entry, or a DSN; see outbox subscribers
+    publish: http://localhost:8081/events#allow=127.0.0.1
+
   shipping:                           # a consumer in Go, for status, find and the page
     dsn: sqlite:shipping.db
     prefix: shipping

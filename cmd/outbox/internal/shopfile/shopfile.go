@@ -108,7 +108,8 @@ func (e *Entry) at(key string) place {
 
 // url returns the entry's dsn, publish or from, wherever the file says it is.
 func (e *Entry) url(p *cli.Process, key string) (url string, err error) {
-	switch s := e.settings[key]; s.key {
+	s := e.settings[key]
+	switch s.key {
 	case "":
 		hint := map[string]string{"publish": "; for an outbox that another process serves, give publish: none"}[key]
 		return "", e.errorf("%s has no %s: give %[2]s-env, %[2]s-file or %[2]s%s", e.Name, key, hint)
@@ -127,14 +128,19 @@ func (e *Entry) url(p *cli.Process, key string) (url string, err error) {
 		}
 	default:
 		url = s.value
-		scheme, path, _ := strings.Cut(url, ":")
-		local := database.IsFileScheme(scheme) || strings.EqualFold(scheme, "file") && key == "publish"
-		if local && path != "" && !strings.HasPrefix(path, ":") && !strings.HasPrefix(path, "file:") {
-			url = scheme + ":" + s.beside(strings.TrimPrefix(path, "//"))
-		}
 	}
-	if (key == "dsn" || broker.IsDatabase(url)) && e.path != "" {
+	isDSN, options := key == "dsn", ""
+	if key == "publish" && broker.IsDatabase(url) || key == "from" && broker.IsSubscription(url) {
+		dsn, _ := broker.CutOptions(url) // they are no part of a path
+		isDSN, url, options = true, dsn, url[len(dsn):]
+	}
+	scheme, path, _ := strings.Cut(url, ":")
+	local := database.IsFileScheme(scheme) || strings.EqualFold(scheme, "file") && key == "publish"
+	if s.key == key && local && path != "" && !strings.HasPrefix(path, ":") && !strings.HasPrefix(path, "file:") {
+		url = scheme + ":" + s.beside(strings.TrimPrefix(path, "//"))
+	}
+	if isDSN && e.path != "" {
 		url = login.Beside(url, e.beside("."))
 	}
-	return url, nil
+	return url + options, nil
 }

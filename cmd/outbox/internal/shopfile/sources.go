@@ -33,11 +33,17 @@ func (s setting) isNone() bool {
 // openSource gives s its source, or refuses settings that a receiver cannot work with.
 func (l *Loader) openSource(s *Served) (err error) {
 	e := s.file
-	s.Source, err = broker.OpenSource(l.P, s.from, cmp.Or(l.Log, slog.Default()).With("outbox", e.Name))
+	if s.subscription != nil {
+		s.Source, err = s.subscription.Open()
+	} else {
+		s.Source, err = broker.OpenSource(l.P, s.from, cmp.Or(l.Log, slog.Default()).With("outbox", e.Name))
+	}
 	if err != nil {
 		return e.at("from").errorf("%w", err)
 	}
 	switch {
+	case s.subscription.Is(s.Server.DSN, s.Tables):
+		return e.at("from").errorf("%w", broker.ErrOwnSource)
 	case s.isPattern() && !s.mayBeName():
 		return e.at("from").errorf("from does not work with a pattern, since each message goes to one outbox: name one schema")
 	case e.Flags.Sleep > 0:
@@ -61,6 +67,9 @@ func (s *Served) checkSources(other *Served) error {
 	switch {
 	case s.Source == nil || other.Source == nil:
 	case s.Source.Shares(s.file.Flags.Consumer(), other.Source, other.file.Flags.Consumer()):
+		if s.subscription != nil {
+			return s.file.at("from").errorf("%s and %s subscribe to one outbox under one name, so its purge could not wait for both: give each its own name", other.Name, s.Name)
+		}
 		return s.file.at("from").errorf("%s and %s would each get only some messages, because they share a group, durable or queue: give each its own name", other.Name, s.Name)
 	case s.Source.Endpoint != nil && other.Source.Endpoint != nil && sameAddress(s.Source.Endpoint.Address, other.Source.Endpoint.Address):
 		return s.file.at("from").errorf("%s and %s listen on one address: give each its own port", other.Name, s.Name)
