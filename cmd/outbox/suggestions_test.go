@@ -371,7 +371,8 @@ func TestSuggestedCommandsRun(t *testing.T) {
 	elsewhere := []string{
 		"skip", "reread", // they need a broker: package cutovertest
 		"catch", "verify", // they have blanks: TestNoticesCommandsRecover
-		"move", // TestMoveNamesWhatStaysBehind
+		"move",        // TestMoveNamesWhatStaysBehind
+		"subscribers", // TestSuggestedRemovalRuns
 	}
 	for name, file := range built {
 		if !ran[name] && !slices.Contains(elsewhere, name) {

@@ -16,11 +16,12 @@ const (
 	Down     = "down"     // it cannot be read
 	Problem  = "problem"  // it is not ready; see [outbox.Outbox.Problems]
 	Stalled  = "stalled"  // it is a consumer's, and no receiver works; see [Consumer.Stall]
-	Lossy    = "lost"     // it is a consumer's, and has a loss that no operator has acknowledged
+	Lossy    = "lost"     // it has a consumer's loss that no operator has acknowledged, or a subscriber that is [Overrun]
+	Behind   = "behind"   // a subscriber has used half of the time that the purge waits for it
 	Late     = "late"     // a message, ready or in retry, has waited longer than TooOld
 	Stuck    = "stuck"    // it has dead messages
 	Retrying = "retrying" // it has messages that failed and will be tried again
-	Warning  = "warning"  // see [Warnings] and [Controls.Warnings]
+	Warning  = "warning"  // see [Warnings], [Controls.Warnings] and [Subscribers.Warnings]
 	Paused   = "paused"   // an operator has paused some or all of it
 	Pending  = "pending"  // it has not answered yet
 	OK       = "ok"
@@ -28,7 +29,7 @@ const (
 )
 
 // States lists the states, worst first.
-var States = []string{Down, Problem, Stalled, Lossy, Late, Stuck, Retrying, Warning, Paused, Pending, OK, Moved}
+var States = []string{Down, Problem, Stalled, Lossy, Behind, Late, Stuck, Retrying, Warning, Paused, Pending, OK, Moved}
 
 // TooOld is how long a message may wait for delivery before its outbox is late.
 const TooOld = time.Minute
@@ -42,6 +43,7 @@ type Condition struct {
 	Waits              Waits
 	Problems, Warnings []string
 	Consumer           Consumer
+	Subscribers        Subscribers
 	// Controls come from [ReadControls], for these Stats and Waits. Warnings need not repeat theirs.
 	Controls Controls
 	InTurn   InTurn
@@ -76,15 +78,17 @@ func (c Condition) State() string {
 		return Down
 	case c.Consumer.Stall != "":
 		return Stalled
-	case len(c.Consumer.Losses) > 0:
+	case len(c.Consumer.Losses) > 0, c.Subscribers.overrun():
 		return Lossy
+	case slices.ContainsFunc(c.Subscribers.List, c.Subscribers.AtRisk):
+		return Behind
 	case c.Age() > TooOld:
 		return Late
 	case c.Dead > 0:
 		return Stuck
 	case c.retries() > 0:
 		return Retrying
-	case len(c.Warnings) > 0, len(c.Controls.Warnings()) > 0:
+	case len(c.Warnings) > 0, len(c.Controls.Warnings()) > 0, len(c.Subscribers.Warnings()) > 0:
 		return Warning
 	case c.Controls.Paused():
 		return Paused
@@ -102,6 +106,7 @@ func HasMoved(problems []string) bool {
 func Compare(a, b Condition) int {
 	return cmp.Or(
 		slices.Index(States, a.State())-slices.Index(States, b.State()),
+		cmp.Compare(a.Subscribers.leastLeft(), b.Subscribers.leastLeft()),
 		cmp.Compare(max(b.Age(), TooOld), max(a.Age(), TooOld)),
 		cmp.Compare(b.Dead, a.Dead),
 		cmp.Compare(b.retries(), a.retries()),

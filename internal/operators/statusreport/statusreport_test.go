@@ -54,6 +54,9 @@ func TestWorstFirst(t *testing.T) {
 	list := []statusreport.Condition{
 		{Err: errors.New("refused")},
 		{Err: outbox.ErrNotReady},
+		{Subscribers: subscribers(outbox.Subscriber{}, outbox.Subscriber{Overrun: true})},
+		{Subscribers: subscribers(outbox.Subscriber{Lag: 6 * time.Hour}, outbox.Subscriber{Lag: 9 * time.Hour})},
+		{Subscribers: subscribers(outbox.Subscriber{Lag: 7 * time.Hour}), Stats: outbox.Stats{OldestReady: time.Minute + time.Second}},
 		{Stats: outbox.Stats{OldestReady: time.Hour}},
 		{Stats: outbox.Stats{Retry: 1}, Waits: statusreport.Waits{{State: outbox.Retry, Age: 3 * time.Minute}}},
 		{Stats: outbox.Stats{OldestReady: 2 * time.Minute, Dead: 9}},
@@ -63,7 +66,7 @@ func TestWorstFirst(t *testing.T) {
 		{Warnings: []string{"old schema"}},
 		{Controls: statusreport.Controls{List: []outbox.Control{{Paused: true}}}},
 		{Err: statusreport.ErrPending},
-		{Stats: outbox.Stats{Ready: 100}},
+		{Stats: outbox.Stats{Ready: 100}, Subscribers: subscribers(outbox.Subscriber{Lag: 4 * time.Hour, LastRead: time.Hour})},
 	}
 	for i, better := range list[1:] {
 		if statusreport.Compare(list[i], better) >= 0 {

@@ -54,6 +54,11 @@ A held lane is one that a relay owns while it works on it, so an idle outbox usu
 has none. A lane is expired if its relay did not release it; any relay can take it
 over. If more relays run than there are lanes, ADVICE says how to get more lanes.
 
+A subscriber's lag is the age of the first message that it has not passed, and "unread"
+counts those of all topics. It is silent after two minutes without a read. BEHIND means
+that it has used half of the time that the purge waits for it, and OVERRUN that the
+purge has deleted messages that it had not read.
+
 If a relay meets a message with a wrong key_hash, status warns for a day.
 
 For a consumer's outbox, it says "handled" for "published", and "instances" for the
@@ -107,6 +112,7 @@ type statusReport struct {
 	InboxRetentionSeconds float64 `json:"inbox_retention_seconds,omitempty"`
 	waitsReport
 	controlsReport
+	subscribersStatus
 	RetryInTurn    statusreport.InTurn `json:"retry_in_turn,omitempty"`
 	TenantBacklogs int                 `json:"tenant_backlogs,omitempty"`
 	// ControlsError says why the controls, or the relays that obey them, cannot be read.
@@ -280,17 +286,21 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	consumer.AtLimit = o.Address(consumer.AtLimit)
 	controls, unread := statusreport.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
 	_, waits := controls.Unexplained(s.Stats, s.waits)
+	var subscribers statusreport.Subscribers
+	if unread == nil { // the same table says whether there are any
+		subscribers, _ = statusreport.ReadSubscribers(ctx, o.Outbox) // a warning has the error
+	}
 	r := statusReport{
 		Engine: o.Dialect().Name(), Server: o.Found.Server, Schema: o.Found.Schema, Prefix: o.Tables().Prefix, SchemaVersion: o.Found.Version,
 		Ready: s.Ready, Scheduled: s.Scheduled, Retry: s.Retry, Shelved: s.Shelved, Held: s.Held, Dead: s.Dead,
 		BlockedKeys: s.BlockedKeys, CountedUpTo: s.limit, OldestReadySeconds: s.OldestReady.Seconds(), waitsReport: waitsJSON(waits),
 		Lanes: o.Found.Lanes, LanesHeld: s.LanesHeld, LanesExpired: s.LanesExpired, Owners: holders,
 		Problems:  append([]string{}, o.Problems(o.Found)...),
-		Warnings:  append(controlWarnings(o, controls), statusreport.Warnings(ctx, o.Outbox, o.Found)...),
+		Warnings:  append(controlWarnings(o, controls), slices.Concat(subscribers.Warnings(), statusreport.Warnings(ctx, o.Outbox, o.Found))...),
 		Advice:    []string{},
 		Published: recent, TenantBacklogs: len(controls.Backlogs), RetryInTurn: statusreport.ReadInTurn(ctx, o.Outbox, s.Stats),
 		Consumer: consumerJSON(consumer, o.Place()), ReceiversError: consumer.Unknown,
-		controlsReport: controlsJSON(controls),
+		controlsReport: controlsJSON(controls), subscribersStatus: subscribersStatusOf(subscribers),
 	}
 	words := statusreport.ReadWords(ctx, o.Outbox, consumer)
 	relays := r.addRelays(ctx, o, words)
@@ -334,7 +344,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	for _, h := range r.Owners {
 		rows = append(rows, []string{"lanes of " + cli.Printable(h.Owner), strings.Trim(fmt.Sprint(h.Lanes), "[]")})
 	}
-	rows = slices.Concat(rows, relays, r.addRetention(ctx, o), consumerRows(consumer, s, o.Place()))
+	rows = slices.Concat(rows, relays, r.addRetention(ctx, o), subscriberStatusRows(subscribers, o.Place()), consumerRows(consumer, s, o.Place()))
 	var others string
 	r.Others, others = o.Neighbors(ctx)
 	if others != "" {
@@ -363,13 +373,16 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	for _, advice := range r.Advice {
 		rows = append(rows, []string{"ADVICE", advice})
 	}
-	c := statusreport.Condition{Stats: s.Stats, Waits: s.waits, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer, Controls: controls, InTurn: r.RetryInTurn}
+	c := statusreport.Condition{
+		Stats: s.Stats, Waits: s.waits, Problems: r.Problems, Warnings: r.Warnings,
+		Consumer: consumer, Subscribers: subscribers, Controls: controls, InTurn: r.RetryInTurn,
+	}
 	s.waits = waits
-	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: r.cells(o, s, consumer, controls), Condition: c}, nil
+	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: r.cells(o, s, c), Condition: c}, nil
 }
 
 // cells returns the outbox's line in the table of a shop.
-func (r *statusReport) cells(o *database.Opened, s counted, c statusreport.Consumer, controls statusreport.Controls) []string {
+func (r *statusReport) cells(o *database.Opened, s counted, condition statusreport.Condition) []string {
 	relays := "?"
 	if r.Relays != nil {
 		relays = fmt.Sprint(len(r.Relays))
@@ -381,7 +394,14 @@ func (r *statusReport) cells(o *database.Opened, s counted, c statusreport.Consu
 	if r.RetryInTurn {
 		notes = append(notes, "retry "+s.text(r.Retry)+r.RetryInTurn.Note())
 	}
-	notes = append(notes, controlNotes(s, controls, nil)...)
+	notes = append(notes, controlNotes(s, condition.Controls, nil)...)
+	for _, risk := range condition.Subscribers.Risks(o.Place()) {
+		notes = append(notes, risk.Text)
+	}
+	if summary := condition.Subscribers.Summary(); summary != "" {
+		notes = append(notes, summary)
+	}
+	c := condition.Consumer
 	if c.Exists() {
 		notes = append(notes, cli.Printable(c.Summary()))
 	}

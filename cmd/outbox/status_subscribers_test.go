@@ -1,0 +1,97 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
+)
+
+func TestStatusShowsSubscribers(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	box := boxOf(s)
+	uitest.PublishAgo(t, box, 3, 50*time.Hour)
+	for _, line := range []string{"status", "status --json", "health", "health --json"} {
+		hides(t, s.Says(cli.ExitOK, line), "subscriber", "max_lag")
+	}
+	uitest.Subscribe(t, box, "mail", 1, "orders", "refunds")
+	uitest.Silence(t, box, 49*time.Hour)
+	uitest.Subscribe(t, box, "billing", 3, "orders")
+	const remove = "if it is abandoned, run `outbox subscribers --remove mail`"
+	s.Says(cli.ExitOK, "status", "subscribers 2, the purge waits up to 168h", "subscriber billing reading, lag 0s, unread 0, last read",
+		`subscriber mail silent, lag 2d2h0m0s, unread 2, last read 2d1h0m0s ago, takes "orders", "refunds"; `+remove)
+	s.Says(cli.ExitOK, "health", "healthy", `2 subscribers, the slowest "mail": lag 50h`)
+
+	uitest.PublishAgo(t, box, 1, 50*time.Hour)
+	const behind = `subscriber "mail" lags 100h`
+	s.Says(cli.ExitOK, "status", "subscriber mail behind", "BEHIND "+behind, remove)
+	hides(t, s.Says(cli.ExitFinding, "health", "unhealthy: "+behind, "the purge waits for it only another 6", remove), `subscriber "billing"`)
+	s.Says(cli.ExitFinding, "health --json", `"healthy": false`, `"at_risk": true`)
+	var report struct {
+		MaxLag      float64 `json:"max_lag_seconds"`
+		Subscribers []struct {
+			Name, State string
+			Topics      []string
+			Unread      int
+			Lag         float64 `json:"lag_seconds"`
+			LastRead    float64 `json:"last_read_seconds"`
+			AtRisk      bool    `json:"at_risk"`
+		}
+	}
+	s.JSON(&report, "status")
+	got := fmt.Sprint(report.MaxLag / 3600)
+	for _, sub := range report.Subscribers {
+		got += fmt.Sprintf("; %s %s %v %d %d %d %t", sub.Name, sub.State, sub.Topics, sub.Unread, int(sub.Lag/3600), int(sub.LastRead/3600), sub.AtRisk)
+	}
+	if want := "168; billing reading [orders] 1 50 0 false; mail behind [orders refunds] 3 100 49 true"; got != want {
+		t.Errorf("status --json has %q, want %q", got, want)
+	}
+
+	other := cmdtest.Migrated(t)
+	other.EnqueueKeys("orders", 1, "k")
+	other.Refuse()
+	shop := cmdtest.With(t, map[string]string{
+		"OUTBOX_CONFIG": saveShop(t, t.TempDir(), fmt.Sprintf("outboxes:\n  a: {dsn: %q}\n  b: {dsn: %q}\n", other.Env["OUTBOX_DSN"], s.Env["OUTBOX_DSN"])),
+	})
+	shop.Says(cli.ExitOK, "status", "NOTE b sqlite behind", behind, "--remove mail --config ", "--outbox b`", "2 subscribers, the slowest", "1 behind, 1 stuck")
+	shop.Says(cli.ExitFinding, "health --max-dead 1", "b sqlite unhealthy "+behind)
+
+	uitest.Overrun(t, box)
+	const overrun = `subscriber "mail" is overrun: the purge has deleted messages that it had not read`
+	s.Says(cli.ExitOK, "status", "OVERRUN "+overrun)
+	s.Says(cli.ExitFinding, "health", overrun)
+	shop.Says(cli.ExitOK, "status", "NOTE b sqlite lost")
+
+	uitest.DamageSubscribers(t, box)
+	s.Says(cli.ExitOK, "status", "ready 0", "WARNING the subscribers cannot be read")
+	s.Says(cli.ExitOK, "status --json", `"subscribers_error"`)
+	s.Says(cli.ExitFailed, "health", "damaged")
+}
+
+// Health has never needed the done table while nothing is late.
+func TestHealthWithoutTheSubscribersGrant(t *testing.T) {
+	for _, engine := range []string{"postgres", "mysql"} {
+		t.Run(engine, func(t *testing.T) {
+			for _, server := range containers.Servers(t, engine) {
+				owner := onServer(t, server)
+				s, role := newLogin(owner, engine, "")
+				role = strings.TrimSuffix(role, "@%")
+				prefix := owner.Env["OUTBOX_PREFIX"]
+				for _, table := range []string{"", "_parked", "_lane", "_relay", "_receiver", "_control", "_meta"} {
+					execSQL(owner, "GRANT SELECT ON "+prefix+table+" TO "+role)
+				}
+				const health = "health --timeout 5m"
+				hides(t, s.Says(cli.ExitOK, health, "healthy"), "subscriber")
+				uitest.Subscribe(t, boxOf(owner), "mail", 0, "orders")
+				s.Says(cli.ExitOK, health, "healthy", "warning: the subscribers cannot be read")
+				execSQL(owner, "GRANT SELECT ON "+prefix+"_done TO "+role)
+				s.Says(cli.ExitOK, health, `subscriber "mail": lag 0s`)
+			}
+		})
+	}
+}
