@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/operators/shell"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // placeOf returns how a command line reaches box. Without flags, it relies on OUTBOX_DSN.
@@ -56,6 +57,11 @@ func plain(text string) template.HTML { return visible(text) }
 
 // Advice formats a text that may suggest commands for the page's outbox.
 func (v view) Advice(text string) template.HTML { return advice(v.Place, text) }
+
+// IfAbandoned says how to remove a subscriber of the page's outbox.
+func (v view) IfAbandoned(name string) template.HTML {
+	return v.Advice(statusreport.IfAbandoned(v.Place, name))
+}
 
 // Code formats a command for a sentence.
 func (view) Code(c shell.Command) template.HTML { return code(c) }

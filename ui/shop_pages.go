@@ -74,6 +74,13 @@ func (r shopRow) Notes() (notes []template.HTML) {
 	if len(c.Losses) > 0 {
 		advise("Lost: " + c.Losses[0].Brief(r.Place))
 	}
+	risks := r.Subscribers.Risks(r.Place)
+	for _, risk := range risks[:min(len(risks), mostRisks)] {
+		advise(riskText(risk))
+	}
+	if more := len(risks) - mostRisks; more > 0 {
+		notes = append(notes, plain("And "+plural(more, "more subscriber")+" at risk"))
+	}
 	if c.Notices() != "" {
 		advise("Scheduled " + c.Notices())
 	}
@@ -84,20 +91,23 @@ func (r shopRow) Notes() (notes []template.HTML) {
 	if c.Exists() {
 		notes = append(notes, plain("Receives as "+c.Summary()))
 	}
+	if summary := r.Subscribers.Summary(); summary != "" {
+		notes = append(notes, plain("Read by "+summary))
+	}
 	if r.Reason != "" {
 		notes = append(notes, plain("Top reason: "+r.Reason))
 	}
 	for _, note := range r.controlNotes() {
 		notes = append(notes, plain(note))
 	}
-	for _, warning := range slices.Concat(r.Controls.Warnings(), r.Warnings) {
+	for _, warning := range slices.Concat(r.Controls.Warnings(), r.Subscribers.Warnings(), r.Warnings) {
 		advise("Warning: " + warning)
 	}
 	return notes
 }
 
-// mostControls is how many controls of an outbox the list names.
-const mostControls = 3
+// The list names this many controls of an outbox, and subscribers at risk.
+const mostControls, mostRisks = 3, 3
 
 // controlNotes describes the outbox's first few controls, pauses first.
 func (r shopRow) controlNotes() (notes []string) {

@@ -110,6 +110,7 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 	if err != nil {
 		return reading{}, err
 	}
+	r.Subscribers = p.subscribers(ctx)
 	r.InTurn = statusreport.ReadInTurn(ctx, p.box, now.stats)
 	if r.Dead+r.Retry > 0 {
 		newest, err := p.viewReasons(ctx)

@@ -37,13 +37,19 @@ var functions = template.FuncMap{
 	"erased":   outbox.IsErased,
 	"final":    isFinal,
 	"failure":  failureOf,
-	"scoped":   func(action string) bool { return actions[action].scoped },
+	"counts":   counts,
+	"unread":   func(n int64) string { return count(n, outbox.DefaultCount) },
 	"row":      buttonRowOf,
 	"field":    field,
 	"keyQuery": keyQuery,
 	"short":    short,
 	"forTable": selection.ForTable,
 	"rfc3339":  func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
+}
+
+// counts reports whether an action in the audit log changes a number of messages.
+func counts(action string) bool {
+	return !actions[action].scoped && action != outbox.ActionRemoveSubscriber
 }
 
 // failureOf returns a message's reason, unless it only says why the message waits, or that it has expired.
