@@ -141,6 +141,10 @@ func (m *Member) status() Status {
 		s.Stats, s.Waits = new(*m.stats), slices.Clone(m.waits)
 		s.Controls, s.Obedience = slices.Clone(m.controls), m.obedience
 		s.Explained = slices.Clone(m.explained)
+		if m.subscribers != nil {
+			s.Subscribers = new(*m.subscribers)
+			s.Subscribers.List = slices.Clone(m.subscribers.List)
+		}
 	}
 	return s
 }

@@ -218,6 +218,8 @@ type Status struct {
 	Obedience outbox.Obedience
 	// Explained lists the topics whose retries in Waits show no fault, because they wait only for a pause, a pace or their tenant's turn.
 	Explained []string
+	// Subscribers is from the same time; see [outbox.Outbox.Subscribers]. It is nil if they cannot be read, or if Stats is nil.
+	Subscribers *outbox.Subscribers
 }
 
 // Status lists the outboxes by name, without I/O. If the shop finds no outbox for a pattern, the

@@ -15,15 +15,16 @@ import (
 type upkeep struct {
 	checking, counting, purging, announcing chore
 
-	erred     bool // the database failed since the last check
-	stats     *outbox.Stats
-	waits     []outbox.Wait
-	explained []string
-	controls  []outbox.Control
-	obedience outbox.Obedience
-	countSize batchsize.Size
-	revisited time.Time // when the relay last ran because it had shelved messages
-	listed    bool      // the relay has an entry in the list of relays
+	erred       bool // the database failed since the last check
+	stats       *outbox.Stats
+	waits       []outbox.Wait
+	explained   []string
+	controls    []outbox.Control
+	obedience   outbox.Obedience
+	subscribers *outbox.Subscribers
+	countSize   batchsize.Size
+	revisited   time.Time // when the relay last ran because it had shelved messages
+	listed      bool      // the relay has an entry in the list of relays
 }
 
 // chore is a recurring job.
@@ -206,17 +207,22 @@ func (m *Member) count(ctx context.Context, b *binding) {
 	}
 	var obedience outbox.Obedience
 	var explained []string
+	var subscribers *outbox.Subscribers
 	if err == nil && len(controls) > 0 {
 		obedience, err = b.Obedience(ctx)
 	}
 	if err == nil {
 		explained = statusreport.ExplainedRetries(ctx, b.Outbox, controls, stats, waits)
+		if all, err := b.Subscribers(ctx); err == nil { // the other counts do not need its grants
+			subscribers = &all
+		}
 	}
 	m.with(func() {
 		m.explained = explained
 		m.waits = waits
 		m.controls = controls
 		m.obedience = obedience
+		m.subscribers = subscribers
 		m.stats = &stats
 		if err != nil {
 			m.stats = nil

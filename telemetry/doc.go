@@ -50,6 +50,15 @@
 //	outbox.relays.unaware               relays that ignore pauses, paces and longest ages
 //	outbox.inbox.messages               inbox outcomes
 //
+// An outbox that has enabled subscribers adds these, the first four by subscriber:
+//
+//	outbox.subscriber.lag               age of the first message that it has not passed
+//	outbox.subscriber.unread            messages of all topics that it has not passed
+//	outbox.subscriber.last_read.age     time since its last report
+//	outbox.subscriber.overrun           1 if the purge has deleted messages that it had not read
+//	outbox.subscribers.max_lag          how long the purge waits for a subscriber
+//	outbox.subscribers.unknown          1 while the subscribers cannot be read
+//
 // [WatchShop] adds these for each outbox:
 //
 //	outbox.relay.serving                1 while the shop serves it
@@ -88,6 +97,7 @@ package telemetry
 //	observer.go                  a relay's counters and histograms
 //	tracing.go, children.go      its spans, and ChildSpansOnly
 //	tables.go, controls.go       the gauges of the backlog, and of pauses and paces
+//	subscribers.go               the gauges of the subscribers
 //	consumer.go, receiver.go     a consumer's metrics and spans
 //	inbox.go                     an inbox that counts its outcomes
 //	shop.go, named.go            a shop's gauges, and the attribute that names each outbox

@@ -47,7 +47,7 @@ func Attach(ctx context.Context, m *shop.Member, cfg Config) (*Observer, error) 
 	}
 	stop, err := watchStats(o.cfg, func(context.Context) (reading, error) {
 		s := m.Status()
-		return reading{s.Stats, s.Waits, s.Controls, s.Obedience, s.Explained}, nil
+		return reading{s.Stats, s.Waits, s.Controls, s.Obedience, s.Explained, s.Subscribers}, nil
 	})
 	if err != nil {
 		return nil, err

@@ -42,6 +42,8 @@ type reading struct {
 	controls  []outbox.Control
 	obedience outbox.Obedience
 	explained []string // the topics whose retries the controls explain
+
+	subscribers *outbox.Subscribers // nil if unknown
 }
 
 // watchStats reports what read returns, unless the counts are unknown.
@@ -52,7 +54,7 @@ func watchStats(cfg Config, read func(context.Context) (reading, error)) (stop f
 	lanes := m.gauge("outbox.lanes", "{lane}", "Lanes by state: held by a relay; expired, whose relay neither renewed nor released; free.")
 	oldest := m.age("outbox.oldest.age", "How long the oldest ready message has waited, or a retry is overdue; 0 when there is none.")
 	undelivered := m.age("outbox.undelivered.age", "How long the oldest message has waited for delivery, by topic and state: ready, or retry, due or not; 0 when there is none.")
-	controls := newControlGauges(&m)
+	controls, subscribers := newControlGauges(&m), newSubscriberGauges(&m)
 	if m.err != nil {
 		return nil, fmt.Errorf("watch tables: %w", m.err)
 	}
@@ -86,8 +88,9 @@ func watchStats(cfg Config, read func(context.Context) (reading, error)) (stop f
 			observer.ObserveFloat64(undelivered, age.Seconds(), with(attribute.String("topic", of.topic), stateKey.String(of.state)), name)
 		}
 		controls.observe(observer, &r, name)
+		subscribers.observe(observer, r.subscribers, name)
 		return nil
-	}, messages, keys, lanes, oldest, undelivered, controls.pauses, controls.paces, controls.unaware)
+	}, append(subscribers.all(), messages, keys, lanes, oldest, undelivered, controls.pauses, controls.paces, controls.unaware)...)
 	if err != nil {
 		return nil, fmt.Errorf("watch tables: %w", err)
 	}
@@ -166,6 +169,9 @@ func (t *tables) count(ctx context.Context) (r reading, err error) {
 	}
 	if err == nil {
 		r.explained = statusreport.ExplainedRetries(ctx, t.outbox, r.controls, s, r.waits)
+		if all, err := t.outbox.Subscribers(ctx); err == nil { // the other metrics do not need its grants
+			r.subscribers = &all
+		}
 	}
 	return r, err
 }

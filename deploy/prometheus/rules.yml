@@ -215,13 +215,15 @@ groups:
           runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxpurgefails
 
       - alert: OutboxTablesUnseen
-        expr: outbox_relay_polls_total unless on (job, outbox, instance) (outbox_messages or outbox_relay_serving == 0)
+        expr: |
+          outbox_relay_polls_total unless on (job, outbox, instance) (outbox_messages or outbox_relay_serving == 0)
+          or on (job, outbox, instance) outbox_subscribers_unknown == 1
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: Relay {{ $labels.instance }} of {{ or $labels.outbox $labels.job }} cannot count its tables.
-          description: The alerts on ages, backlog and dead messages have no data.
+          description: The alerts on ages, backlog and dead messages, or the one on subscribers, have no data.
           runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxtablesunseen
 
       - alert: OutboxTailLost
@@ -280,6 +282,20 @@ groups:
           summary: Consumer {{ $labels.messaging_consumer_group_name }} falls behind.
           description: "{{ $value }} messages wait in the broker, which may drop them when its retention ends."
           runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxlaggrows
+
+      - alert: OutboxSubscriberBehind
+        # It fires at half of the time that the purge waits. A subscriber that was overrun may have no lag left.
+        expr: |
+          max by (job, outbox, subscriber) (outbox_subscriber_lag_seconds)
+            > on (job, outbox) group_left () max by (job, outbox) (outbox_subscribers_max_lag_seconds) / 2
+          or max by (job, outbox, subscriber) (outbox_subscriber_overrun) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Subscriber {{ printf "%q" $labels.subscriber }} of {{ or $labels.outbox $labels.job }} may miss messages.
+          description: It has used over half of the time that the purge waits for it. outbox status shows what is left, and how to remove it if it is abandoned.
+          runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxsubscriberbehind
 
       - alert: OutboxTenantBacklog
         # The alerts on ages leave out shelved messages. Without a pause or a pace, those are noisy tenants'.

@@ -296,6 +296,48 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="OutboxTablesUnseen",alertstate="firing",job="shop",instance="a",severity="warning"}', value: 1 }
 
+  - name: the subscribers cannot be read
+    interval: 1m
+    input_series:
+      - { series: 'outbox_subscribers_unknown{job="shop",instance="a"}', values: '1x15' }
+      - { series: 'outbox_subscribers_unknown{job="shop",instance="b"}', values: '0x15' }
+      - { series: 'outbox_subscribers_unknown{job="shop",instance="c"}', values: '0x8 1x7' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="OutboxTablesUnseen",alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="OutboxTablesUnseen",alertstate="firing",job="shop",instance="a",severity="warning"}', value: 1 }
+
+  - name: a subscriber nears its outbox's cap, or is overrun
+    interval: 1m
+    input_series:
+      - { series: 'outbox_subscribers_max_lag_seconds{job="shop",outbox="orders",instance="a"}', values: '7200x30' }
+      - { series: 'outbox_subscribers_max_lag_seconds{job="shop",outbox="orders",instance="b"}', values: '7200x30' }
+      - { series: 'outbox_subscriber_lag_seconds{job="shop",outbox="orders",instance="a",subscriber="billing"}', values: '3000+60x20 0x9' }
+      - { series: 'outbox_subscriber_lag_seconds{job="shop",outbox="orders",instance="b",subscriber="billing"}', values: '3000+60x20 0x9' }
+      - { series: 'outbox_subscriber_overrun{job="shop",outbox="orders",instance="a",subscriber="billing"}', values: '0x30' }
+      - { series: 'outbox_subscriber_lag_seconds{job="shop",outbox="orders",instance="a",subscriber="mail"}', values: '3600x30' }
+      - { series: 'outbox_subscribers_max_lag_seconds{job="shop",outbox="stock",instance="a"}', values: '604800x30' }
+      - { series: 'outbox_subscriber_lag_seconds{job="shop",outbox="stock",instance="a",subscriber="billing"}', values: '9000x30' }
+      - { series: 'outbox_subscribers_max_lag_seconds{job="alone",instance="a"}', values: '7200x30' }
+      - { series: 'outbox_subscriber_lag_seconds{job="alone",instance="a",subscriber="gone"}', values: '0x30' }
+      - { series: 'outbox_subscriber_overrun{job="alone",instance="a",subscriber="gone"}', values: '0x20 1x9' }
+    alert_rule_test:
+      - { eval_time: 15m, alertname: OutboxSubscriberBehind, exp_alerts: [] }
+      - eval_time: 17m
+        alertname: OutboxSubscriberBehind
+        exp_alerts:
+          - exp_labels: { severity: critical, job: shop, outbox: orders, subscriber: billing }
+            exp_annotations:
+              summary: Subscriber "billing" of orders may miss messages.
+              description: It has used over half of the time that the purge waits for it. outbox status shows what is left, and how to remove it if it is abandoned.
+              runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxsubscriberbehind
+    promql_expr_test:
+      - expr: ALERTS{alertname="OutboxSubscriberBehind",alertstate="firing"}
+        eval_time: 28m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="OutboxSubscriberBehind",alertstate="firing",job="alone",subscriber="gone",severity="critical"}', value: 1 }
+
   - name: the log is not read, or kept
     interval: 15s
     input_series:

@@ -186,6 +186,7 @@ func exportUnderLoad(t *testing.T) map[string]map[string][]string {
 	if err := errors.Join(operator.Pause(t.Context(), outbox.Scope{Topic: "idle"}, 0), operator.Pace(t.Context(), outbox.Scope{Topic: "idle"}, 5)); err != nil {
 		t.Fatal(err)
 	}
+	uitest.Subscribe(t, ob, "mail", 0, "orders")
 	s, f := testSite(t.Context(), t, ob)
 	observer := f.observer
 	consume(t, ob, s)
