@@ -8,17 +8,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
-	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 	"github.com/outbox-suite/outbox/internal/operators/donelog"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -32,18 +29,15 @@ const linkTopic = "conformance"
 
 // A link is a producer, which has the scenario's tables, and a consumer with tables of its own.
 type link struct {
-	t *trial
-	// side has the producer's tables, and from reads them. A move changes both.
-	side *trial
+	*shipper
+	// from reads the producer's tables. A move changes it.
 	from receive.Producer
 	// to is the consumer's outbox. mender is the same with the privileges of a catch-up.
 	to, mender *outbox.Outbox
 	// since begins the span, an hour before the scenario.
 	since time.Time
 
-	mu      sync.Mutex
-	sent    map[uuid.UUID]outbox.Message
-	handled steps // since the last call of expectHandled
+	handled steps // since the last call of expectHandled; mu guards it
 }
 
 // steps holds the steps of each key, in the order of their handling.
@@ -54,7 +48,7 @@ type steps map[string][]int64
 func (t *trial) link() *link {
 	tables := t.second().Tables()
 	l := &link{
-		t: t, side: t, since: time.Now().Add(-time.Hour), sent: make(map[uuid.UUID]outbox.Message), handled: make(steps),
+		shipper: t.shipper(), since: time.Now().Add(-time.Hour), handled: make(steps),
 		from:   receive.Producer{Outbox: t.operator, Topics: []string{linkTopic}},
 		to:     t.boxOf(&tables, t.open(), t.target.Dialect),
 		mender: t.boxOf(&tables, t.as(&tables, Operator, Relay, Consumer), t.target.Dialect),
@@ -95,78 +89,8 @@ func (l *link) next(keys ...string) []outbox.Message {
 	return messages
 }
 
-// send enqueues messages at the producer, and returns them.
-func (l *link) send(messages ...outbox.Message) []outbox.Message {
-	l.t.enqueueOn(l.side.producer, messages...)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, m := range messages {
-		l.sent[m.ID] = m
-	}
-	return messages
-}
-
 // ship publishes the next step of each key, and returns the steps.
 func (l *link) ship(keys ...string) []outbox.Message { return l.publish(l.next(keys...)...) }
-
-// publish sends messages, settles all that is ready as published, and returns the messages.
-func (l *link) publish(messages ...outbox.Message) []outbox.Message {
-	if len(messages) > 0 {
-		l.send(messages...)
-	}
-	for lane := range l.side.tables.Lanes {
-		if rows := l.ready(lane); len(rows) > 0 {
-			lease := l.claim(lane)
-			l.side.settle(lease, dialect.Settlement{Archive: true, Published: rows})
-			l.side.release(lease)
-		}
-	}
-	return messages
-}
-
-// ready returns the ready rows of a producer's lane.
-func (l *link) ready(lane int) []dialect.Ref {
-	rows, err := l.side.store().Ready(l.t.ctx, l.side.db, lane, 0, dialect.Limit{Rows: 1000})
-	l.t.must(err, "read ready")
-	return refs(rows)
-}
-
-// claim claims a producer's lane with a long lease.
-func (l *link) claim(lane int) dialect.Lease {
-	lease := dialect.Lease{Lane: lane, Owner: holder}
-	l.t.await(fmt.Sprint("lane ", lane, " to be free"), func() (ok bool) {
-		var err error
-		lease.Epoch, ok, err = l.side.store().Claim(l.t.ctx, l.side.db, lane, holder, longTime)
-		l.t.must(err, "claim lane %d", lane)
-		return ok
-	})
-	return lease
-}
-
-// shift moves the done rows of messages in time, as if the database's clock had shown another.
-func (l *link) shift(by time.Duration, messages ...outbox.Message) {
-	s := engine.Of(l.side.box).SQL()
-	rows, err := sqlrepair.New(s, l.side.db).LogOf(l.t.ctx, rawIDs(messages))
-	l.t.must(err, "read done rows")
-	update := s.Expand("UPDATE {done} SET done_at = " + s.Time(s.Placeholder(1)) +
-		" WHERE done_at = " + s.Time(s.Placeholder(2)) + " AND pos = " + s.Placeholder(3))
-	l.t.must(s.Write(l.t.ctx, l.side.db, func(tx *sql.Tx) error {
-		for _, row := range rows {
-			if _, err := tx.ExecContext(l.t.ctx, update, row.At+by.Microseconds(), row.At, row.Pos); err != nil {
-				return err
-			}
-		}
-		return nil
-	}), "move done rows in time")
-}
-
-func rawIDs(messages []outbox.Message) [][16]byte {
-	ids := make([][16]byte, len(messages))
-	for i := range messages {
-		ids[i] = messages[i].ID
-	}
-	return ids
-}
 
 // tryOpen opens the producer's log, with pages of a few rows.
 func (l *link) tryOpen() (log *donelog.Log, err error) {

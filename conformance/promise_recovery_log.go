@@ -307,15 +307,6 @@ var logAdmitsPurges = Scenario{
 	},
 }
 
-// purgeUnmarked deletes done rows as releases before 0.9.0 do.
-func (l *link) purgeUnmarked(olderThan time.Duration) {
-	n, err := l.side.store().Purge(l.t.ctx, l.side.db, olderThan, 100)
-	l.t.must(err, "purge")
-	if n == 0 {
-		l.t.fail("a purge has deleted none of the rows that are older than %v", olderThan)
-	}
-}
-
 var logOutlastsPartitions = Scenario{
 	Name:    "Log/OutlastsPartitioning",
 	Promise: "after the done table is partitioned, a span has the same messages in the same order, and purged ones stay known as missing",
