@@ -43,7 +43,10 @@ type childWith struct {
 	stopAt point
 	// source replaces Target.Source for a child that connects through a proxy.
 	source string
-	// If move or catchUp is set, the child runs that instead of a relay. If produce is set, it is a producer.
+	// slowSettles is the longest time for which some settles stay open.
+	slowSettles time.Duration
+	// If move, catchUp or member is set, the child runs that instead of a relay. If produce is set, it is a producer.
+	member  *membership
 	move    *moveAttempt
 	catchUp *catchUpAttempt
 	produce *production
@@ -58,7 +61,7 @@ func (t *trial) spawn(with childWith) *childProcess {
 	name := t.nextName()
 	spec := childSpec{
 		Source: cmp.Or(with.source, t.target.Source), Tables: t.tables, Config: quick(name),
-		StopAt: with.stopAt, Produce: with.produce, Move: with.move, CatchUp: with.catchUp,
+		StopAt: with.stopAt, Produce: with.produce, Move: with.move, CatchUp: with.catchUp, Member: with.member, SlowSettles: with.slowSettles,
 	}
 	if with.config != nil {
 		with.config(&spec.Config)
@@ -70,7 +73,7 @@ func (t *trial) spawn(with childWith) *childProcess {
 	ctx, end := context.WithCancel(context.WithoutCancel(t.ctx))
 	c := &childProcess{
 		t: t, name: name, ctx: ctx, gone: make(chan struct{}), events: make(map[string]int),
-		expires: with.produce == nil && with.move == nil && with.catchUp == nil && spec.Config.Lease > leaseTime,
+		expires: with.produce == nil && with.move == nil && with.catchUp == nil && with.member == nil && spec.Config.Lease > leaseTime,
 		proxied: with.source != "",
 	}
 	t.onStop(end)

@@ -8,11 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"os/signal"
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -96,10 +98,14 @@ func childMain(stdin io.Reader, stdout io.Writer, reopen Reopen) error {
 		cancel()
 	}()
 
+	if spec.Member != nil {
+		w.send(fromChild{Up: true})
+		return subscribe(ctx, d, db, spec)
+	}
 	tapped := sqlhook.Open(db, sqlhook.Hooks{Before: w.beforeStatement, After: w.afterStatement})
 	defer tapped.Close()
 	tapped.SetMaxIdleConns(5)
-	box, err := outbox.New(tapped, hooked(d, hooks{before: w.before, after: w.after}), configOf(spec.Tables))
+	box, err := outbox.New(tapped, hooked(d, hooks{before: w.before, after: w.after, inTx: spec.SlowSettles > 0}), configOf(spec.Tables))
 	if err != nil {
 		return err
 	}
@@ -269,6 +275,9 @@ func (w *worker) after(_ context.Context, o op, ok bool, err error) error {
 func (w *worker) beforeStatement(s sqlhook.Statement) error {
 	if s.Kind == "commit" && opOf(s.Ctx) == "settle" {
 		w.at(inSettle)
+		if most := w.spec.SlowSettles; most > 0 && rand.N(3) == 0 {
+			time.Sleep(rand.N(most))
+		}
 	}
 	return nil
 }

@@ -1,6 +1,8 @@
 package conformance
 
 import (
+	"time"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/relay"
@@ -32,12 +34,16 @@ type childSpec struct {
 	Tables dialect.Tables
 	Config relay.Config
 	StopAt point
+	// SlowSettles is the longest time for which some settles stay open.
+	SlowSettles time.Duration `json:",omitempty"`
 	// Produce makes the child a producer instead of a relay.
 	Produce *production `json:",omitempty"`
 	// Move makes it a mover.
 	Move *moveAttempt `json:",omitempty"`
 	// CatchUp makes it run a catch-up.
 	CatchUp *catchUpAttempt `json:",omitempty"`
+	// Member makes it a subscriber.
+	Member *membership `json:",omitempty"`
 }
 
 // production is a transaction that a child writes before it kills itself, just before

@@ -70,6 +70,7 @@ var guarantees = []guarantee{
 		"Operator/RepairsMatchAModel", "Pace", "Pause",
 	}},
 	{"12. Recovery", []string{"CatchUp", "Log", "Verify"}},
+	{"13. Subscriptions", []string{"Subscription"}},
 	{"Through routines", []string{"Routine"}},
 	{"Across a move", []string{"Move"}},
 	{"Under all faults at once", []string{"Soak"}},

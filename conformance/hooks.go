@@ -50,6 +50,8 @@ type hooks struct {
 	// after runs when the operation is done, and the relay gets the error that it returns. ok
 	// reports whether the store accepted the lease.
 	after func(ctx context.Context, o op, ok bool, err error) error
+	// inTx makes each settle end with a commit, even where one statement could do it all.
+	inTx bool
 }
 
 // injected is an error that the suite causes.
@@ -193,6 +195,9 @@ func opOf(ctx context.Context) string {
 
 func (s *hookedStore) around(ctx context.Context, o op, do func(ctx context.Context) (bool, error)) error {
 	ctx = context.WithValue(ctx, opKey{}, o.name)
+	if s.hooks.inTx && o.name == "settle" {
+		ctx = dialect.WithGuard(ctx, func(context.Context, dialect.Tx) error { return nil })
+	}
 	if s.hooks.before != nil {
 		if err := s.hooks.before(ctx, o); err != nil {
 			return err

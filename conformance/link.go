@@ -15,7 +15,6 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
-	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/operators/donelog"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -228,14 +227,9 @@ var bulk, fatal, ignored = outbox.Event[int64]{Type: "bulk"}, outbox.Event[int64
 
 // noteHandled checks a message's content, and notes its step.
 func (l *link) noteHandled(m *outbox.Message) {
+	sent := l.checkContent(m)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	id, err := uuid.Parse(cmp.Or(m.Headers[frozen.ReplayOfHeader], m.ID.String()))
-	sent := l.sent[id]
-	if err != nil || m.Topic != sent.Topic || m.Key != sent.Key || m.ContentType != sent.ContentType ||
-		string(m.Payload) != string(sent.Payload) || m.Headers["name"] != sent.Headers["name"] {
-		l.t.breach("a handler got %.200v, and the producer has sent %.200v", *m, sent)
-	}
 	l.handled[m.Key] = append(l.handled[m.Key], sent.Revision)
 }
 

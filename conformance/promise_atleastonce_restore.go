@@ -3,6 +3,7 @@ package conformance
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/relay"
@@ -40,18 +41,7 @@ var dumpedAndRestored = Scenario{
 		stalled.remove()
 
 		before := t.stats()
-		copied, err := t.target.Restore(t.ctx, t.tables)
-		t.must(err, "dump and restore")
-		t.onCleanup(func() {
-			if err := copied.Remove(context.WithoutCancel(t.ctx)); err != nil {
-				t.error("remove the restored copy: %v", err)
-			}
-		})
-		own := *t.target // from here on, the scenario uses the restored copy
-		own.Open, own.As = copied.Open, nil
-		t.target = &own
-		t.use(t.open())
-		t.must(t.box.Check(t.ctx), "check the restored copy")
+		t.useCopy(t.restore())
 		s := t.stats()
 		if s.Ready != before.Ready || s.Scheduled != before.Scheduled || s.Retry != before.Retry || s.Held != before.Held || s.Dead != before.Dead {
 			t.fail("the copy has other counts than the original:\n    copy %+v\noriginal %+v", s, before)
@@ -73,5 +63,47 @@ var dumpedAndRestored = Scenario{
 		if n < t.broker.count()/2 {
 			t.fail("the copy keeps %d of %d published messages as done, want at least half", n, t.broker.count())
 		}
+	},
+}
+
+// restore dumps the scenario's tables, and restores them elsewhere until the scenario ends.
+func (t *trial) restore() *Copy {
+	copied, err := t.target.Restore(t.ctx, t.tables)
+	t.must(err, "dump and restore")
+	t.onCleanup(func() {
+		if err := copied.Remove(context.WithoutCancel(t.ctx)); err != nil {
+			t.error("remove the restored copy: %v", err)
+		}
+	})
+	return copied
+}
+
+// useCopy makes the rest of the scenario use a restored copy.
+func (t *trial) useCopy(copied *Copy) {
+	own := *t.target
+	own.Open, own.As = copied.Open, nil
+	t.target = &own
+	t.use(t.open())
+	t.must(t.box.Check(t.ctx), "check the restored copy")
+}
+
+var subscriberFollowsRestore = Scenario{
+	Name:    "Restore/SubscribersGoOn",
+	Promise: "a subscriber of a restored producer gets the new messages under numbers that it has passed, and repeats no effect",
+	Needs:   []Need{Restorable},
+	lanes:   2,
+	run: func(t *trial) {
+		c := t.club()
+		m := c.member("billing", orders)
+		a, b := keyInLane(0), keyInLane(1)
+		m.visit("before the dump", c.ship(a, b)...)
+		dumped := c.send(c.next(orders, b, b)...)
+		copied := t.restore()
+		m.visit("after the dump", slices.Concat(dumped, c.ship("", "", ""))...)
+
+		t.useCopy(copied)
+		c.readAt(t)
+		m.visit("with a shorter log", c.ship(a)...)
+		m.visit("after a restore", c.ship(a, b)...)
 	},
 }

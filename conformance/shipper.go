@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"cmp"
 	"database/sql"
 	"fmt"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 )
 
@@ -30,7 +32,12 @@ func (t *trial) shipper() *shipper {
 
 // send enqueues messages at the producer, and returns them.
 func (s *shipper) send(messages ...outbox.Message) []outbox.Message {
-	s.t.enqueueOn(s.side.producer, messages...)
+	s.t.enqueueOn(s.side.producer, s.note(messages...)...)
+	return messages
+}
+
+// note records the content that a handler must get, and returns the messages.
+func (s *shipper) note(messages ...outbox.Message) []outbox.Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range messages {
@@ -45,13 +52,18 @@ func (s *shipper) publish(messages ...outbox.Message) []outbox.Message {
 		s.send(messages...)
 	}
 	for lane := range s.side.tables.Lanes {
-		if rows := s.ready(lane); len(rows) > 0 {
-			lease := s.claim(lane)
-			s.side.settle(lease, dialect.Settlement{Archive: true, Published: rows})
-			s.side.release(lease)
-		}
+		s.publishLane(lane)
 	}
 	return messages
+}
+
+// publishLane settles a lane's ready rows as published.
+func (s *shipper) publishLane(lane int) {
+	if rows := s.ready(lane); len(rows) > 0 {
+		lease := s.claim(lane)
+		s.side.settle(lease, dialect.Settlement{Archive: true, Published: rows})
+		s.side.release(lease)
+	}
 }
 
 // ready returns the ready rows of a producer's lane.
@@ -105,4 +117,17 @@ func (s *shipper) purgeUnmarked(olderThan time.Duration) {
 	if n == 0 {
 		s.t.fail("a purge has deleted none of the rows that are older than %v", olderThan)
 	}
+}
+
+// checkContent checks that a handler has got a message as it was sent, and returns that.
+func (s *shipper) checkContent(m *outbox.Message) outbox.Message {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id, err := uuid.Parse(cmp.Or(m.Headers[frozen.ReplayOfHeader], m.ID.String()))
+	sent := s.sent[id]
+	if err != nil || m.Topic != sent.Topic || m.Key != sent.Key || m.ContentType != sent.ContentType ||
+		string(m.Payload) != string(sent.Payload) || m.Headers["name"] != sent.Headers["name"] {
+		s.t.breach("a handler got %.200v, and the producer has sent %.200v", *m, sent)
+	}
+	return sent
 }

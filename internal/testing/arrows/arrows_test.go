@@ -78,7 +78,7 @@ var rules = []rule{
 	{folder: "conformance/containers", own: []string{"internal"}, others: []string{"*"}},
 	{
 		folder: "conformance",
-		own:    []string{".", "dialect", "relay", "inbox", "receive", "consumer", "move", "outboxtest", "publish/cloudevents", "publish/publishtest", "internal"},
+		own:    []string{".", "dialect", "relay", "inbox", "receive", "consumer", "move", "outboxtest", "publish/cloudevents", "publish/publishtest", "publish/subscription", "internal"},
 		others: []string{"github.com/google/uuid"},
 	},
 

@@ -16,7 +16,7 @@ var (
 	logic = []string{
 		"Consumer", "Pace", "Pause", "Relay", "Soak",
 		"Expiry/ConsumerHonorsIt", "Expiry/RacesRetries", "Inbox/ForgetsNothingTooSoon", "Purge/OneRelayOfMany",
-		"CatchUp/AwaitsABusyReceiver", "CatchUp/ConsumerMendsALoss", "Verify/OnItsWayIsNotMissing",
+		"CatchUp/AwaitsABusyReceiver", "CatchUp/ConsumerMendsALoss", "Verify/OnItsWayIsNotMissing", "Subscription",
 	}
 	// statements holds the exceptions from logic: they depend on SQL, so every variant runs them.
 	statements = []string{
@@ -24,6 +24,8 @@ var (
 		"Consumer/EffectsOnceInOrder", "Consumer/EnqueueCommitsWithEffect", "Consumer/SharedTxIsAtomic", "Pause/StopsOnlyItsScope",
 		"Relay/CorruptHeadersParkAlone", "Relay/Delayed", "Relay/DelayedTwinIsSetAside", "Relay/OrderPerKeyWithManyRelays",
 		"Relay/PoisonIsolated", "Relay/ReadOnlySessionsAreReplaced", "Relay/StaleOwnerChangesNothing", "Consumer/LostMachineFreesItsLocks",
+		"Subscription/AwaitsLateSettles", "Subscription/EachHandlesItsTopics", "Subscription/OutlastsPartitioning",
+		"Subscription/OverrunIsACountedLoss", "Subscription/ProducerGoesBack", "Subscription/RemovedHoldsNothing",
 	}
 	// connections depends on how a driver and a session treat a broken connection.
 	connections = []string{

@@ -43,6 +43,7 @@ var exceptions = []exception{
 		"Routine", "Zone", "Consumer/LostMachineFreesItsLocks", "Log/OutlastsPartitioning", "Purge/PartitionsLoseNothing",
 		"Relay/ConnectionLost", "Relay/HalfOpenConnection", "Relay/ReadOnlySessionsAreReplaced", "Relay/ServerCrash",
 		"Relay/ServerRestart", "Relay/SilentConnection", "Relay/SlowConnection",
+		"Subscription/OpenProducerDelaysNobody", "Subscription/OutlastsPartitioning",
 	}, []string{"PostgreSQL", "MySQL", "MariaDB"}},
 	{"needs a dump tool, which the backups' tests use on the servers", []string{"Restore"}, []string{"SQLite"}},
 	{"needs two databases, and has tests of its own", []string{"Move"}, nil},

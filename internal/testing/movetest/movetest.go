@@ -6,11 +6,15 @@ import (
 	"database/sql"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/sqlite"
 )
+
+// needLog lists the scenarios that do not apply to a server without a sound log.
+var needLog = []string{"Move/CarriesTheLog", "Move/CarriesSubscribers", "Move/RefusesToLeaveUnread"}
 
 // Run runs the matching scenarios in both directions.
 func Run(t *testing.T, engine conformance.Target, match string) {
@@ -25,7 +29,7 @@ func Run(t *testing.T, engine conformance.Target, match string) {
 			t.Fatal(err)
 		}
 		for _, result := range report.Results {
-			refusesLog := result.Name == "Move/CarriesTheLog" && result.NotApplicable
+			refusesLog := slices.Contains(needLog, result.Name) && result.NotApplicable
 			if result.Status != conformance.Passed && !refusesLog && engine.Skip[result.Name] == "" {
 				t.Errorf("%s from %s, OUTBOX_SEED=%d: %v%s", result.Name, report.Engine, report.Seed, result, result.Reason)
 			}

@@ -1,0 +1,96 @@
+package conformance
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+)
+
+var subscriberOutlastsPartitions = Scenario{
+	Name:    "Subscription/OutlastsPartitioning",
+	Promise: "subscribers miss nothing if the done table is partitioned, whether they run meanwhile or not",
+	Needs:   []Need{Partitions},
+	lanes:   2,
+	run: func(t *trial) {
+		c := t.club()
+		live, slow := c.member("billing", orders), c.member("audit", orders)
+		read := c.shipAged(5*day, "a", "b")
+		slow.visit("at first", read...)
+		unread := slices.Concat(c.shipAged(3*day, "a", "b"), c.ship("a", "b"))
+		live.start()
+		live.expect("at first", slices.Concat(read, unread)...)
+
+		c.relay(nil)
+		during := c.send(c.mixed(t.size(400, 40))...)
+		if did, err := t.partition(); err != nil || !did {
+			t.fail("PartitionDone returned %v, %v; want true", did, err)
+		}
+		during = append(during, c.send(c.mixed(20)...)...)
+		live.expect("after partitioning", during...)
+		t.awaitEmpty()
+		c.expectPurge("after partitioning", time.Hour, len(read))
+		slow.visit("after partitioning", slices.Concat(unread, during)...)
+	},
+}
+
+var droppedDaysSpareUnread = Scenario{
+	Name:    "Subscription/DroppedDaysSpareUnread",
+	Promise: "a day's partition with unread rows is dropped only beyond the cap, and the subscriber then reports their number",
+	lanes:   1,
+	run: func(t *trial) {
+		c := t.club()
+		m := c.member("billing", orders)
+		q := engine.Of(t.box).SQL()
+		box := t.newBox(t.db, wrapped(t.target.Dialect, func(s dialect.Store) dialect.Store { return dailyStore{Store: s, sql: &q} }))
+		expectDrop := func(when string, rows int) {
+			kept, err := box.KeepPartitions(t.ctx, time.Hour)
+			t.must(err, "keep partitions")
+			t.expect("rows in the days that were dropped "+when, kept.Dropped, rows)
+		}
+		read := c.shipAged(outbox.DefaultMaxLag+6*day, "a", "b")
+		m.visit("at first", read...)
+		expectDrop("once they were read", len(read))
+		m.visit("after its position's day was dropped", c.shipAged(outbox.DefaultMaxLag+4*day, "a")...)
+
+		lost := c.shipAged(outbox.DefaultMaxLag+2*day, "a", "b")
+		unread := slices.Concat(c.shipAged(3*day, "a", "b"), c.ship("a"))
+		expectDrop("beyond the cap", 1+len(lost))
+		m.losses++
+		m.visit("after an unread day was dropped", unread...)
+		m.expectLost("after an unread day was dropped", len(lost))
+	},
+}
+
+// dailyStore imitates a done table that has had partitions for weeks. A new one has no day to drop before tomorrow.
+type dailyStore struct {
+	dialect.Store
+	dialect.Partitioner
+	sql *dialect.SQL
+}
+
+func (s dailyStore) Unwrap() dialect.Store { return s.Store }
+
+// KeepPartitions deletes the rows of whole days, and reports their number in place of the days'.
+func (s dailyStore) KeepPartitions(ctx context.Context, db dialect.DB, olderThan time.Duration) (dialect.Partitions, error) {
+	kept := dialect.Partitions{Partitioned: true}
+	now, err := s.Clock(ctx, db)
+	end := now.Add(-olderThan).Truncate(day).UnixMicro()
+	if err != nil || end < 0 {
+		return kept, err
+	}
+	err = s.sql.Write(ctx, db, func(tx *sql.Tx) error {
+		result, err := tx.ExecContext(ctx, s.sql.Expand("DELETE FROM {done} WHERE done_at < "+s.sql.Time(s.sql.Placeholder(1))), end)
+		if err != nil {
+			return err
+		}
+		n, err := result.RowsAffected()
+		kept.Dropped = int(n)
+		return err
+	})
+	return kept, err
+}
