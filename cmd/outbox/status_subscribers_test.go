@@ -2,10 +2,12 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
@@ -71,6 +73,52 @@ func TestStatusShowsSubscribers(t *testing.T) {
 	s.Says(cli.ExitOK, "status", "ready 0", "WARNING the subscribers cannot be read")
 	s.Says(cli.ExitOK, "status --json", `"subscribers_error"`)
 	s.Says(cli.ExitFailed, "health", "damaged")
+}
+
+func TestStatusWarnsIfNobodySubscribes(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.OK("", "subscribers", "--enable")
+	const warning = "WARNING the relays publish only to subscribers, and there is none yet"
+	hides(t, s.Says(cli.ExitOK, "status", "subscribers 0"), warning)
+	s.Says(cli.ExitOK, "status --json", `"subscribers": []`)
+
+	other := s.Go("relay", "--publish", "discard:")
+	s.EnqueueKeys("orders", 1, "k")
+	comesToSay(s, cli.ExitOK, "status", "published 1")
+	hides(t, s.Says(cli.ExitOK, "status"), warning)
+	other.Stop()
+
+	s.Go("relay", "--publish", "subscribers:")
+	comesToSay(s, cli.ExitOK, "status", warning)
+	s.Says(cli.ExitOK, "health", "healthy", "there is none yet")
+	uitest.Subscribe(t, boxOf(s), "mail", 0, "orders")
+	hides(t, s.Says(cli.ExitOK, "status"), warning)
+}
+
+// Whatever a subscriber's name, it reaches no terminal as it is, and the suggested command removes that subscriber.
+func TestSuggestedRemovalRuns(t *testing.T) {
+	for name, m := range awkwardModes(t) {
+		in := &incident{t: t}
+		in.with(func(box *outbox.Outbox) {
+			_, err := box.Migrate(t.Context())
+			in.check(err)
+			uitest.PublishAgo(t, box, 1, 100*time.Hour)
+			uitest.Subscribe(t, box, awkward, 0, awkward)
+		})
+		p := m.Go(slices.Concat([]string{"ui", "--listen", "127.0.0.1:0"}, m.shop)...)
+		sources := [][]string{m.said("", "status"), m.said("", "health"), suggested(onPage, pageText(t, pageURL(p)+m.root))}
+		p.Stop()
+		m.said("", "status", "--json")
+		checkPrintable(t, "the shop's status", m.Run(nil, append([]string{"status"}, m.shop...)...).Out)
+		for _, found := range sources {
+			if len(found) != 1 {
+				t.Fatalf("%s: the suggestions are %q, want one in each list", name, sources)
+			}
+			in.with(func(box *outbox.Outbox) { uitest.Subscribe(t, box, awkward, 0, awkward) })
+			paste(m.Shell, found[0])
+			shows(t, strings.Join(strings.Fields(m.OK("", append([]string{"status"}, m.flags...)...)), " "), "subscribers 0")
+		}
+	}
 }
 
 // Health has never needed the done table while nothing is late.
