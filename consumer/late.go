@@ -8,14 +8,13 @@ import (
 	"fmt"
 	"math"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 	"github.com/outbox-suite/outbox/internal/engines/sqltx"
+	"github.com/outbox-suite/outbox/internal/handling/lookout"
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/internal/operators/reception"
-	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -36,9 +35,8 @@ const (
 
 // A lateStart holds what the keys that wait for their first revision have in common.
 type lateStart struct {
-	reach atomic.Pointer[reach]
-
-	turn  chan struct{} // guards ready, also across a query
+	turn  chan struct{} // guards reach and ready across a query, so that one handler reads for all
+	reach *reach
 	ready map[int]*readyKeys
 
 	mu      sync.Mutex
@@ -71,6 +69,17 @@ func (l *lateStart) beginRun() {
 	defer l.mu.Unlock()
 	l.began, l.cutoff, l.lastDue = time.Now(), time.Time{}, time.Time{}
 }
+
+func (l *lateStart) takeTurn(ctx context.Context) error {
+	select {
+	case l.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (l *lateStart) giveTurn() { <-l.turn }
 
 // passBeforeStart gives up the revisions of m's key from before the consumer's start. The key has no progress. It reports
 // false if the consumer has no start. Its error is marked for the relay, and costs no attempt.
@@ -121,36 +130,34 @@ func (c *Consumer) passBeforeStart(ctx context.Context, m *relay.Message) (passe
 
 // readReach returns a recent look at the reports. It keeps none that lacks a start, since a receiver may bring one at any time.
 func (c *Consumer) readReach(ctx context.Context) (*reach, error) {
-	if r := c.late.reach.Load(); r != nil && time.Since(r.at) < reachHolds {
+	if err := c.late.takeTurn(ctx); err != nil {
+		return nil, err
+	}
+	defer c.late.giveTurn()
+	if r := c.late.reach; r != nil && time.Since(r.at) < reachHolds {
 		return r, nil
 	}
-	r := &reach{at: time.Now()}
+	r := new(reach)
 	var err error
 	if r.Reach, err = reception.ReadReach(ctx, c.outbox, c.receiver.State().Source); err != nil || !r.StartedLate {
 		return r, err
 	}
 	// A receiver records a loss before it catches up past it.
-	stats, err := c.outbox.Store().Stats(ctx, c.outbox.DB(), 1)
+	losses, err := lookout.Losses(ctx, c.outbox, c.outbox.DB(), 1)
 	if err != nil {
 		return nil, err
 	}
-	losses, err := statusreport.ReadLosses(ctx, c.outbox, stats)
-	if err != nil {
-		return nil, err
-	}
-	r.lost = len(losses) > 0
-	c.late.reach.Store(r)
+	r.at, r.lost = time.Now(), len(losses) > 0
+	c.late.reach = r
 	return r, nil
 }
 
 // readReady returns a recent look at a lane's ready messages, from after the receivers had caught up to an arrival.
 func (c *Consumer) readReady(ctx context.Context, lane int, caughtUp, arrived time.Time) (*readyKeys, error) {
-	select {
-	case c.late.turn <- struct{}{}:
-		defer func() { <-c.late.turn }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	if err := c.late.takeTurn(ctx); err != nil {
+		return nil, err
 	}
+	defer c.late.giveTurn()
 	if keys := c.late.ready[lane]; keys != nil && keys.caughtUp.After(arrived) && time.Since(keys.at) < readyHolds {
 		return keys, nil
 	}
