@@ -94,7 +94,7 @@ var Micros = micros
 func RenderedUpkeep(s dialect.Store) string {
 	var l peek.Listing
 	ready := s.(*store).name("{ready}")
-	grants, _ := s.(*store).Grants(dialect.GrantOptions{Plain: true, Names: map[string]string{"reader": "billing"}}) // routines.sql has the rest
+	grants, _ := s.(*store).Grants(dialect.GrantOptions{Plain: true, Names: map[string]string{"reader": "billing", "subscriber": "warehouse"}}) // routines.sql has the rest
 	l.Add("grants", grants)
 	l.Add("reads", readsSQL)
 	l.Add("listRoutines", routinesSQL)

@@ -14,8 +14,10 @@ import (
 // Rendered returns every statement of a store, for the golden files.
 func Rendered(s dialect.Store) string {
 	store, l := s.(*store), peek.List(s)
-	grants, _ := store.Grants(dialect.GrantOptions{Names: map[string]string{"reader": "billing"}})
+	grants, _ := store.Grants(dialect.GrantOptions{Names: map[string]string{"reader": "billing", "subscriber": "warehouse"}})
 	l.Add("grants", grants)
+	l.Add("countPosIndexes", countPosIndexesSQL)
+	l.Add("indexPos", store.name(indexPosSQL))
 	l.Add("session", sessionSQL)
 	l.Add("reads", readsSQL)
 	l.Add("listRoutines", routinesSQL)

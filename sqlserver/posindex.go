@@ -25,7 +25,7 @@ CREATE NONCLUSTERED INDEX {name:done_pos} ON {done} (pos) WITH (ALLOW_PAGE_LOCKS
 // hasPosIndex implements [dialect.SQL.HasPosIndex].
 func (s *store) hasPosIndex(ctx context.Context, db dialect.DB) (bool, error) {
 	var n int
-	err := sqlstore.Row(ctx, db, read, []any{&n}, s.sql.countPosIndexes, s.name("{done}"))
+	err := sqlstore.Row(ctx, db, read, []any{&n}, countPosIndexesSQL, s.name("{done}"))
 	return n > 0, err
 }
 
@@ -35,10 +35,10 @@ func (s *store) indexPos(ctx context.Context, db dialect.DB) error {
 		if err := s.lock(ctx, tx); err != nil {
 			return err
 		}
-		if n, err := value[int](ctx, tx, s.sql.countPosIndexes, s.name("{done}")); err != nil || n.V > 0 {
+		if n, err := value[int](ctx, tx, countPosIndexesSQL, s.name("{done}")); err != nil || n.V > 0 {
 			return err
 		}
-		if err := sqlstore.Exec(ctx, tx, s.sql.indexPos); err != nil {
+		if err := sqlstore.Exec(ctx, tx, s.name(indexPosSQL)); err != nil {
 			return fmt.Errorf("create the index on %s (pos), which only the table's owner may: %w", s.name("{done}"), err)
 		}
 		return nil

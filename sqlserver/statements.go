@@ -53,7 +53,6 @@ type statements struct {
 	dueScheduled, surface, surfacedTwice, deleteParked string
 	boundReady, chooseReady, chooseExcept              string
 	snapshots, chooseUnlocked, present                 string
-	countPosIndexes, indexPos                          string
 	pendingUnlocked, lockIdleLanes                     string
 	blocked, ready                                     string
 	dueHeads, dueUnpaused, shelfHeads, dueHeld         string
@@ -109,7 +108,6 @@ func render(t dialect.Tables) statements {
 		dueScheduled: x(dueScheduledSQL), surface: x(surfaceSQL), surfacedTwice: x(surfacedTwiceSQL), deleteParked: x(deleteParkedSQL),
 		boundReady: x(boundReadySQL), chooseReady: x(chooseReadySQL), chooseExcept: x(chooseExceptSQL),
 		snapshots: snapshotsSQL, chooseUnlocked: x(chooseUnlockedSQL), present: x(presentSQL),
-		countPosIndexes: countPosIndexesSQL, indexPos: x(indexPosSQL),
 		pendingUnlocked: x(pendingUnlockedSQL), lockIdleLanes: x(lockIdleLanesSQL),
 		blocked: x(blockedSQL), ready: x(readySQL),
 		dueHeads: x(dueHeadsSQL), dueUnpaused: x(dueUnpausedSQL), shelfHeads: x(shelfHeadsSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),

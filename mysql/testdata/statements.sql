@@ -1144,6 +1144,10 @@ INSERT INTO `Odd "x"`.`order` (lane, seq, id, topic, type) VALUES (0, ?, ?, 'cou
 -- Uses the index on seq. At READ COMMITTED, a table scan would skip uncommitted rows.
 UPDATE `Odd "x"`.`order` FORCE INDEX (`order_seq`) SET seq = seq + ? WHERE seq < ?
 
+-- lastDone --
+-- Reads one entry of done_pos.
+SELECT @@autocommit, COALESCE(MAX(pos), 0) FROM `Odd "x"`.`order_done`
+
 -- markScheduled --
 -- Follows a change of state. The unique key of scheduled ids depends on it.
 UPDATE JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS n

@@ -53,6 +53,8 @@ GRANT SELECT ON "Odd x"."ORDER_RECEIVER" TO outbox_operator;
 GRANT SELECT, INSERT, UPDATE, DELETE ON "Odd x"."ORDER_CONTROL" TO outbox_operator;
 -- Only for find.
 GRANT SELECT ON "Odd x"."ORDER_INBOX" TO outbox_operator;
+-- Only to remove a subscriber.
+GRANT DELETE ON "Odd x"."ORDER_RECEIVER" TO outbox_operator;
 -- The audit log is append-only.
 GRANT SELECT, INSERT ON "Odd x"."ORDER_AUDIT" TO outbox_operator;
 
@@ -69,6 +71,14 @@ GRANT SELECT ON "Odd x"."ORDER_PARKED" TO "BILLING";
 GRANT SELECT ON "Odd x"."ORDER_DONE" TO "BILLING";
 GRANT SELECT ON "Odd x"."ORDER_LANE" TO "BILLING";
 GRANT SELECT ON "Odd x"."ORDER_CONTROL" TO "BILLING";
+
+-- subscriber: a consumer that reads this outbox directly. It can read the published messages of every
+-- topic, and writes only its progress. Unlike SELECT, READ allows no lock.
+GRANT READ ON "Odd x"."ORDER_META" TO "WAREHOUSE";
+GRANT READ ON "Odd x"."ORDER_DONE" TO "WAREHOUSE";
+GRANT READ ON "Odd x"."ORDER_LANE" TO "WAREHOUSE";
+GRANT READ ON "Odd x"."ORDER_CONTROL" TO "WAREHOUSE";
+GRANT SELECT, INSERT, UPDATE, DELETE ON "Odd x"."ORDER_RECEIVER" TO "WAREHOUSE";
 
 -- reads --
 SELECT s.value FROM v$mystat s JOIN v$statname n ON n.statistic# = s.statistic#

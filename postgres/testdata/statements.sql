@@ -1596,6 +1596,22 @@ SELECT s.seqrelid::regclass::text, s.seqcache
 FROM pg_catalog.pg_sequence AS s
 WHERE s.seqrelid = pg_get_serial_sequence($1::text, 'pos')::regclass
 
+-- hasPosIndex --
+SELECT EXISTS (
+    SELECT FROM pg_catalog.pg_index AS i
+    JOIN pg_catalog.pg_attribute AS a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[0]
+    WHERE i.indrelid = to_regclass($1::text) AND a.attname = 'pos' AND i.indisvalid AND i.indpred IS NULL
+      AND pg_index_column_has_property(i.indexrelid, 1, 'orderable'))
+
+-- indexPos --
+CREATE INDEX ON "Odd ""x"""."order_done" (pos)
+
+-- posBehind --
+SELECT coalesce(pg_sequence_last_value(pg_get_serial_sequence($1::text, 'pos')::regclass), 0) < coalesce((SELECT max(pos) FROM "Odd ""x"""."order_done"), 0)
+
+-- lastPos --
+SELECT pos FROM "Odd ""x"""."order_done", generate_subscripts('{1}'::int[], 1) ORDER BY pos DESC LIMIT 1
+
 -- sequence --
 SELECT s.seqcache, s.seqincrement, s.seqcycle
 FROM pg_catalog.pg_sequence AS s

@@ -16,7 +16,7 @@ func TestSuite(t *testing.T) {
 	level.Gate(t, "waits for polls")
 	suite.LongExceptMain(t, suite.Sources)
 	dir := t.TempDir()
-	sourcetest.Run(t, subscribetest.Target(t, func(name string) (*outbox.Outbox, error) {
+	sourcetest.Run(t, subscribetest.Target(func(name string) (*outbox.Outbox, error) {
 		db, err := sqlite.Open(filepath.Join(dir, name+".db?_busy_timeout=300000"))
 		if err != nil {
 			return nil, err

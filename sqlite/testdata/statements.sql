@@ -357,6 +357,9 @@ INSERT INTO sqlite_sequence (name, seq)
 SELECT name, max(ifnull((SELECT max(seq) FROM "order ""x"""), 0), ?1)
 FROM sqlite_schema WHERE type = 'table' AND lower(name) = lower(?2);
 
+-- lastPos
+SELECT ifnull(max(pos), 0) FROM "order ""x""_done";
+
 -- columns
 SELECT name FROM pragma_table_xinfo(?1, 'main') ORDER BY cid;
 

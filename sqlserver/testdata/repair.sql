@@ -271,3 +271,39 @@ SELECT TOP (9) p.id, p.lane, p.replay, p.seq, p.revision, p.topic, p.type, p.[ke
 -- repair --
 SELECT TOP (9) d.id, d.lane, d.replay, d.seq, d.revision, d.topic, d.type, d.[key], d.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.created_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at), DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), CAST(SYSUTCDATETIME() AS datetime2(6))), d.pos, d.attempts, d.reason, d.outcome, d.headers FROM [shop].[outbox_done] AS d WITH (INDEX (1)) WHERE 1 = 1
       AND headers <> 0x657261736564 AND done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at < CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND (done_at > CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) OR pos > @p4) ORDER BY d.done_at, d.pos
+
+-- repair --
+SELECT MAX(d.pos) FROM [shop].[outbox_done] d
+
+-- repair --
+SELECT TOP (20) t.pos, t.lane, t.outcome, t.topic, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), t.done_at), t.id, t.seq, t.replay, t.revision, t.attempts, t.type, t.[key], t.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), t.created_at), t.content_type, t.headers, CASE WHEN t.payload IS NULL THEN 0 ELSE 1 END, CASE WHEN t.topic IN (@p1, @p2) THEN t.payload END FROM [shop].[outbox_done] t WHERE t.pos > @p3 ORDER BY t.pos
+
+-- repair --
+SELECT d.pos FROM [shop].[outbox_done] d WHERE d.pos >= @p1 AND d.pos <= @p2 UNION ALL SELECT d.pos FROM [shop].[outbox_done] d WHERE d.pos >= @p3 AND d.pos <= @p4
+
+-- repair --
+SELECT COALESCE((SELECT MAX(n.pos) FROM [shop].[outbox_done] n), 0), COALESCE((SELECT MAX(DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at)) FROM [shop].[outbox_done] d WHERE d.pos = (SELECT MAX(n.pos) FROM [shop].[outbox_done] n)), 0), COALESCE((SELECT MAX(DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at)) FROM [shop].[outbox_done] d WHERE d.pos = @p1), 0), COALESCE((SELECT MAX(DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at)) FROM [shop].[outbox_done] d WHERE d.pos = @p2), 0), COALESCE((SELECT c.number FROM [shop].[outbox_control] c WHERE c.kind = @p3 AND c.name = @p4), 0), COALESCE((SELECT c.number FROM [shop].[outbox_control] c WHERE c.kind = @p5 AND c.name = @p6), 0), COALESCE((SELECT c.number FROM [shop].[outbox_control] c WHERE c.kind = @p7 AND c.name = @p8), 0), COALESCE((SELECT c.number FROM [shop].[outbox_control] c WHERE c.kind = @p9 AND c.name = @p10), 0) FROM [shop].[outbox_lane] l WHERE l.lane = 0
+
+-- repair --
+SELECT TOP (1) d.pos, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at), d.lane FROM [shop].[outbox_done] d WHERE d.pos > @p1 ORDER BY d.pos
+
+-- repair --
+SELECT TOP (1) d.pos, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), d.done_at), d.lane FROM [shop].[outbox_done] d WHERE d.pos <= @p1 ORDER BY d.pos DESC
+
+-- repair --
+SELECT COUNT(*) FROM (SELECT TOP (20) d.pos FROM [shop].[outbox_done] d WHERE d.pos > @p1 ORDER BY d.pos) c
+
+-- repair --
+SELECT MIN(d.pos + 0) FROM [shop].[outbox_done] d WHERE d.done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6))
+
+-- repair --
+SELECT MAX(d.pos + 0) FROM [shop].[outbox_done] d WHERE d.done_at < CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6))
+
+-- repair --
+SELECT MAX(r.pos) FROM (SELECT d.pos FROM [shop].[outbox_done] d GROUP BY d.pos HAVING COUNT(*) > 1) r
+
+-- repair --
+DELETE FROM [shop].[outbox_done] WHERE done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at <= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND pos + 0 <= @p3
+
+-- repair --
+DELETE FROM [shop].[outbox_receiver] WHERE owner = @p1

@@ -83,6 +83,7 @@ func (f *Fixture) RepairStatements(executed func() []string) string {
 	rows(checking.Parked(ctx, dialect.Filter{}, 0, 9))
 	rows(checking.Parked(ctx, dialect.Filter{}, 1, 9))
 	rows(checking.Done(ctx, dialect.Filter{}, all, 9))
+	f.subscribe(tables)
 	return f.listing("repair", executed()[before:])
 }
 

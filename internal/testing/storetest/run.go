@@ -13,7 +13,7 @@ import (
 var ownTables = []string{
 	"EditDuringMove", "EraseDuringMove", "Identity", "MoveHoldsLanes", "NewerSchema", "Reports", "Stamp", // they change the schema
 	"Discard", "Horizon", "ParkedFilters", "Purge", "ReplayAfterAPurge", "SettleMoves", // they expect sequences to start at 1
-	"ArchiveCost", "KeyCostFlat", "LogCost", "PartsCost", "NextDueReadsFew", "ShelfCostFlat", // other tests' deleted rows and statistics would count
+	"ArchiveCost", "KeyCostFlat", "LogCost", "PartsCost", "NextDueReadsFew", "ShelfCostFlat", "SubscriberCost", // other tests' deleted rows and statistics would count
 }
 
 // Run runs the suite. It calls unmigrated for a new outbox without tables.

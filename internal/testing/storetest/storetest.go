@@ -137,6 +137,7 @@ var tests = []test{
 	{"KeyCostFlat", testKeyCostFlat},
 	{"ArchiveCost", testArchiveCost},
 	{"LogCost", testLogCost},
+	{"SubscriberCost", testSubscriberCost},
 	{"PartsCost", testPartsCost},
 	{"ManyKeysOfLane", testManyKeysOfLane},
 	{"Erase", testErase},

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -19,9 +18,8 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// Target returns a target in which each topic has its own outbox. The function open returns the one with a name, without tables.
-func Target(t *testing.T, open func(name string) (*outbox.Outbox, error)) sourcetest.Target {
-	t.Helper()
+// Target returns a target in which each topic has its own outbox. The function open returns the one of a new topic, without tables.
+func Target(open func(topic string) (*outbox.Outbox, error)) sourcetest.Target {
 	b := &broker{open: open}
 	return sourcetest.Target{
 		New: func(_ context.Context, topic string) (receive.Source, error) {
@@ -101,6 +99,7 @@ func (p *producer) send(ctx context.Context, messages ...outbox.Message) error {
 		return err
 	})
 	for err == nil && !p.relay.Empty(ctx) {
+		p.relay.Wake()
 		err = p.relay.Drain(ctx, nil)
 	}
 	return err

@@ -1,0 +1,312 @@
+package subscription_test
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/handling/position"
+	"github.com/outbox-suite/outbox/internal/operators/control"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/publish/subscription"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
+	"github.com/outbox-suite/outbox/sqlite"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func says(t *testing.T, err, kind error, text string) {
+	t.Helper()
+	if !errors.Is(err, kind) || !strings.Contains(fmt.Sprint(err), text) {
+		t.Errorf("got %v, want %q with %q", err, kind, text)
+	}
+}
+
+// A producer is an outbox on which subscribers are not enabled yet.
+type producer struct {
+	*outbox.Outbox
+	t *testing.T
+}
+
+func newProducer(t *testing.T) producer {
+	t.Helper()
+	db, err := sqlite.Open(filepath.Join(t.TempDir(), "orders.db"))
+	check(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	box, err := outbox.New(db, sqlite.New(), outbox.Config{})
+	check(t, err)
+	_, err = box.Migrate(t.Context())
+	check(t, err)
+	return producer{box, t}
+}
+
+func enabled(t *testing.T) producer {
+	t.Helper()
+	p := newProducer(t)
+	check(t, p.EnableSubscribers(t.Context(), 0))
+	return p
+}
+
+// publish publishes a message of the topic orders for each payload.
+func (p producer) publish(key string, payloads ...string) {
+	p.t.Helper()
+	var messages []outbox.Message
+	for _, payload := range payloads {
+		messages = append(messages, outbox.Message{Topic: "orders", Key: key, Type: "t", ContentType: "text/plain", Payload: []byte(payload)})
+	}
+	check(p.t, p.InTx(p.t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := p.Enqueue(ctx, tx, messages...)
+		return err
+	}))
+	check(p.t, p.drain())
+}
+
+func (p producer) drain() error {
+	r, err := relay.New(p.Outbox, subscription.NewPublisher(), relay.Config{UntilEmpty: true})
+	check(p.t, err)
+	return r.Run(p.t.Context())
+}
+
+func (p producer) exec(statement string) {
+	p.t.Helper()
+	_, err := p.DB().ExecContext(p.t.Context(), statement)
+	check(p.t, err)
+}
+
+// A subscriber is a consumer whose database is in memory.
+type subscriber struct {
+	receive.Memory
+	position.Keeper
+	identity string
+	log      bytes.Buffer
+
+	mu       sync.Mutex
+	bodies   []string
+	largest  int // batch, in bytes
+	losses   []receive.Loss
+	warning  error
+	caughtUp bool
+}
+
+func (s *subscriber) with(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (*subscriber) Consumer() string       { return "billing" }
+func (s *subscriber) Past() receive.Past   { return receive.Past{Identity: s.identity} }
+func (s *subscriber) Logger() *slog.Logger { return slog.New(slog.NewTextHandler(&s.log, nil)) }
+func (s *subscriber) Waiting(n int64)      { s.with(func() { s.caughtUp = n == 0 }) }
+func (s *subscriber) Warn(err error)       { s.with(func() { s.warning = err }) }
+
+func (s *subscriber) Lost(_ context.Context, loss receive.Loss) error {
+	s.with(func() { s.losses = append(s.losses, loss) })
+	return nil
+}
+
+func (s *subscriber) Store(_ context.Context, batch []receive.Delivery) error {
+	s.with(func() {
+		size := 0
+		for i := range batch {
+			s.bodies = append(s.bodies, string(batch[i].Body))
+			size += len(batch[i].Body)
+		}
+		s.largest = max(s.largest, size)
+	})
+	return nil
+}
+
+// subscribe runs a new subscriber until stop is called.
+func (p producer) subscribe(identity string) (_ *subscriber, stop func()) {
+	s := &subscriber{Keeper: lasting{new(position.Memory)}, identity: identity}
+	source, err := subscription.NewSource(p.Outbox, subscription.SourceConfig{Topics: []string{"orders"}})
+	check(p.t, err)
+	ctx, cancel := context.WithCancel(position.WithKeeper(p.t.Context(), s))
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := source.Receive(ctx, s); ctx.Err() == nil {
+			p.t.Error(err)
+		}
+	})
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
+	p.t.Cleanup(stop)
+	return s, stop
+}
+
+// lasting is a keeper whose positions are not stale.
+type lasting struct{ *position.Memory }
+
+func (k lasting) Read(ctx context.Context) (position.Snapshot, error) {
+	snapshot, err := k.Memory.Read(ctx)
+	for key, p := range snapshot.Positions {
+		p.Stale = false
+		snapshot.Positions[key] = p
+	}
+	return snapshot, err
+}
+
+// await waits for up to five minutes of virtual time.
+func (s *subscriber) await(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for range 300 {
+		ok := false
+		if s.with(func() { ok = done() }); ok {
+			return
+		}
+		<-time.After(time.Second)
+	}
+	t.Fatalf("waited in vain for %s", what)
+}
+
+func TestNewSourceRefuses(t *testing.T) {
+	p := newProducer(t)
+	var many []string
+	for i := range 257 {
+		many = append(many, fmt.Sprint("topic", i))
+	}
+	for text, cfg := range map[string]subscription.SourceConfig{
+		"must name each topic":       {},
+		"must be text that is not":   {Topics: []string{"orders", ""}},
+		"the limit is 256":           {Topics: many},
+		"SourceConfig.Name must be ": {Topics: many[:1], Name: "\xff"},
+	} {
+		_, err := subscription.NewSource(p.Outbox, cfg)
+		says(t, err, outbox.ErrInvalid, text)
+	}
+	_, err := subscription.NewSource(p.Outbox, subscription.SourceConfig{Topics: many[:256]})
+	check(t, err)
+}
+
+func TestNothingRunsUntilSubscribersAreEnabled(t *testing.T) {
+	p := newProducer(t)
+	source, err := subscription.NewSource(p.Outbox, subscription.SourceConfig{Topics: []string{"orders"}})
+	check(t, err)
+	says(t, source.Receive(t.Context(), new(subscriber)), outbox.ErrNotReady, "outbox subscribers --enable")
+	says(t, p.drain(), outbox.ErrNotReady, "outbox subscribers --enable")
+}
+
+func TestEnableKeepsTheCap(t *testing.T) {
+	p := newProducer(t)
+	for _, step := range [][2]time.Duration{{0, outbox.DefaultMaxLag}, {time.Hour, time.Hour}, {0, time.Hour}} {
+		check(t, p.EnableSubscribers(t.Context(), step[0]))
+		if got, err := p.Subscribers(t.Context()); err != nil || got.MaxLag != step[1] {
+			t.Errorf("after a call with %v, the cap is %v (%v), want %v", step[0], got.MaxLag, err, step[1])
+		}
+	}
+	says(t, p.EnableSubscribers(t.Context(), -1), outbox.ErrInvalid, "maxLag")
+}
+
+func TestEnableRefusesARelayThatWouldPurge(t *testing.T) {
+	p, ctx := newProducer(t), t.Context()
+	e := engine.Of(p.Outbox)
+	for owner, spares := range map[string]bool{"old": false, "new": true} {
+		check(t, e.Announce(ctx, p.DB(), owner, time.Hour))
+		check(t, control.Confirm(ctx, e, p.DB(), owner, control.Follower{SparesUnread: spares}))
+	}
+	says(t, p.EnableSubscribers(ctx, 0), outbox.ErrNotReady, `["old"]: upgrade them`)
+	check(t, e.Withdraw(ctx, p.DB(), "old"))
+	check(t, p.EnableSubscribers(ctx, 0))
+}
+
+func TestEnableRefusesAConsumersOutbox(t *testing.T) {
+	p := newProducer(t)
+	check(t, engine.Of(p.Outbox).Report(t.Context(), p.DB(), "a receiver", "{}", time.Hour))
+	says(t, p.EnableSubscribers(t.Context(), 0), outbox.ErrNotReady, "name the producer's outbox")
+}
+
+func TestLargePayloadsComeInSmallBatches(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := enabled(t)
+		want := slices.Repeat([]string{"small"}, 300)
+		for i := range 24 {
+			want = append(want, strings.Repeat(string(rune('a'+i)), 1<<19))
+		}
+		want = append(want, "last")
+		p.publish("k", want...)
+		s, _ := p.subscribe("")
+		s.await(t, "all messages", func() bool { return s.caughtUp })
+		if !slices.Equal(s.bodies, want) || s.largest > 5<<20 {
+			t.Errorf("%d of %d messages came, in batches of up to %d bytes", len(s.bodies), len(want), s.largest)
+		}
+	})
+}
+
+func TestErasedMessagesAreCounted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := enabled(t)
+		p.publish("gone", "secret", "secret")
+		p.publish("k", "kept")
+		_, err := p.Erase(t.Context(), "gone")
+		check(t, err)
+		s, stop := p.subscribe("")
+		s.await(t, "all messages", func() bool { return s.caughtUp })
+		stop()
+		if !slices.Equal(s.bodies, []string{"kept"}) || !strings.Contains(s.log.String(), "messages=2") {
+			t.Errorf("got %q, and the log %s", s.bodies, &s.log)
+		}
+	})
+}
+
+func TestUnseenMessagesAreALoss(t *testing.T) {
+	for reason, cause := range map[string]func(producer){
+		"knows nothing of subscribers": func(p producer) {
+			check(p.t, control.ReportNoRetention(p.t.Context(), engine.Of(p.Outbox), p.DB()))
+		},
+		"has started again": func(p producer) {
+			p.exec(`UPDATE outbox_done SET done_at = done_at + 3600000000 WHERE pos = 1`)
+		},
+	} {
+		t.Run(reason, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				p := enabled(t)
+				p.publish("k", "1", "2")
+				s, stop := p.subscribe("")
+				<-time.After(3 * time.Minute)
+				s.await(t, "two messages and no loss", func() bool { return len(s.bodies) == 2 && len(s.losses) == 0 })
+				cause(p)
+				s.await(t, "a loss", func() bool { return len(s.losses) > 0 })
+				<-time.After(3 * time.Minute)
+				stop()
+				if len(s.losses) != 1 || !strings.Contains(s.losses[0].Reason, reason) {
+					t.Errorf("got %+v, want one loss", s.losses)
+				}
+			})
+		})
+	}
+}
+
+func TestTwoDatabasesWithOneName(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := enabled(t)
+		first, _ := p.subscribe("first")
+		<-time.After(time.Second)
+		p.subscribe("first") // another instance
+		<-time.After(2 * time.Minute)
+		first.await(t, "no warning", func() bool { return first.warning == nil })
+		_, stop := p.subscribe("second")
+		first.await(t, "a warning", func() bool { return strings.Contains(fmt.Sprint(first.warning), "another name") })
+		stop()
+		first.await(t, "the warning to end", func() bool { return first.warning == nil })
+	})
+}
