@@ -36,7 +36,7 @@ func (c contender[O]) String() string { return c.name }
 func compete[T, O any](ctx context.Context, s *session, m measure[T], field []contender[O],
 	try func(context.Context, *database, workload, measure[T], O) ([]float64, error),
 ) error {
-	if m.name != "latency" && m.name != "steady" && m.name != "random" {
+	if !slices.Contains([]string{"latency", "steady", "random", "idle"}, m.name) {
 		field = slices.DeleteFunc(slices.Clone(field), func(c contender[O]) bool { return c.pacedOnly })
 	}
 	if len(field) == 0 {

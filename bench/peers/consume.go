@@ -101,12 +101,17 @@ func (t *consumerTrial) during(ctx context.Context, b *trial.Broker, f func(cont
 
 // run runs the consumer until f returns.
 func (t *consumerTrial) run(ctx context.Context, b *trial.Broker, f func(context.Context) error) error {
+	return beside(ctx, "consumer", func(ctx context.Context) error { return t.consume(ctx, t, b) }, f)
+}
+
+// beside runs a task until f returns. side names the task in errors and profiles.
+func beside(ctx context.Context, side string, task, f func(context.Context) error) error {
 	group, both := errgroup.WithContext(ctx)
 	running, stop := context.WithCancel(both)
-	pprof.Do(running, pprof.Labels("side", "consumer"), func(running context.Context) {
+	pprof.Do(running, pprof.Labels("side", side), func(running context.Context) {
 		group.Go(func() error {
-			if err := t.consume(running, t, b); running.Err() == nil {
-				return cmp.Or(err, errors.New("the consumer has ended"))
+			if err := task(running); running.Err() == nil {
+				return cmp.Or(err, fmt.Errorf("the %s has ended", side))
 			}
 			return nil
 		})

@@ -19,14 +19,14 @@ import (
 const idHeader, keyHeader = "ce-id", "ce-subject"
 
 // applyOnce is the peers' handler. It records the id and writes the effect in one transaction.
-func (t *consumerTrial) applyOnce(ctx context.Context, pool wsql.Beginner, b *trial.Broker, id string, payload []byte) error {
+func (f *effects) applyOnce(ctx context.Context, pool wsql.Beginner, b *trial.Broker, id string, payload []byte) error {
 	var e event
 	if err := json.Unmarshal(payload, &e); err != nil {
 		return err
 	}
 	var recorded int64
 	err := trial.InTx(ctx, pool.BeginTx, sql.TxOptions{}, func(tx wsql.Tx) error {
-		result, err := tx.ExecContext(ctx, t.effects.recordID, id)
+		result, err := tx.ExecContext(ctx, f.recordID, id)
 		if err != nil {
 			return err
 		}
@@ -34,7 +34,7 @@ func (t *consumerTrial) applyOnce(ctx context.Context, pool wsql.Beginner, b *tr
 		if err != nil || recorded == 0 {
 			return err
 		}
-		return apply(ctx, t.effects, tx.ExecContext, e)
+		return apply(ctx, f, tx.ExecContext, e)
 	})
 	if err == nil && recorded > 0 {
 		b.Record(e.K, e.N)
@@ -61,7 +61,7 @@ func consumeLoop(n int) consumeFunc {
 					return err
 				}
 				return eachMessage(ctx, c, func(m jetstream.Msg) error {
-					if t.applyOnce(ctx, pool, b, m.Headers().Get(idHeader), m.Data()) != nil {
+					if t.effects.applyOnce(ctx, pool, b, m.Headers().Get(idHeader), m.Data()) != nil {
 						return m.Nak()
 					}
 					return m.Ack()
@@ -119,7 +119,7 @@ func consumeWorkers(ctx context.Context, t *consumerTrial, b *trial.Broker) erro
 		workers[i] = make(chan job, window)
 		group.Go(func() error {
 			return each(ctx, workers[i], func(j job) error {
-				for t.applyOnce(ctx, pool, b, j.Headers().Get(idHeader), j.Data()) != nil {
+				for t.effects.applyOnce(ctx, pool, b, j.Headers().Get(idHeader), j.Data()) != nil {
 					if ctx.Err() != nil {
 						return ctx.Err()
 					}

@@ -37,7 +37,7 @@ func consumeWatermill(n int) consumeFunc {
 			}
 			defer subscriber.Close()                                                              //nolint:errcheck // the stream is deleted next
 			router.AddConsumerHandler(name, subject, subscriber, func(m *message.Message) error { //nolint:contextcheck // the message carries ctx
-				return t.applyOnce(m.Context(), pool, b, m.Metadata.Get(idHeader), m.Payload)
+				return t.effects.applyOnce(m.Context(), pool, b, m.Metadata.Get(idHeader), m.Payload)
 			})
 		}
 		return router.Run(ctx)

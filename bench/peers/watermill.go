@@ -26,7 +26,12 @@ type mill struct {
 	reader, writer wsql.Beginner
 }
 
-func (m mill) open(ctx context.Context, d *database, t tuning) (_ queue, err error) {
+func (m mill) open(ctx context.Context, d *database, t tuning) (queue, error) {
+	return m.connect(ctx, d, t)
+}
+
+// connect returns m with its settings and pools.
+func (m mill) connect(ctx context.Context, d *database, t tuning) (_ mill, err error) {
 	// Binary payloads spare the server from parsing JSON.
 	bytea, blob := func(string) string { return "BYTEA" }, func(string) string { return "LONGBLOB" }
 	m.db = d
@@ -47,7 +52,7 @@ func (m mill) open(ctx context.Context, d *database, t tuning) (_ queue, err err
 		c.OffsetsAdapter = wsql.MySQLQueueOffsetsAdapter{DeleteOnAck: m.deletes}
 	}
 	if m.reader, err = d.fastPool(ctx, ""); err != nil {
-		return nil, err
+		return m, err
 	}
 	// On MySQL, interpolated parameters save each read a round trip, but they break Watermill's inserts.
 	m.writer, err = d.fastPool(ctx, "&interpolateParams=false")
@@ -77,12 +82,21 @@ func (m mill) Send(ctx context.Context, events ...outbox.Message) error {
 	for i, e := range events {
 		messages[i] = message.NewMessageWithContext(ctx, watermill.NewUUID(), e.Payload)
 	}
+	return m.publish(ctx, func() {}, messages)
+}
+
+// publish commits messages in one transaction. It calls hold just before the commit.
+func (m mill) publish(ctx context.Context, hold func(), messages []*message.Message) error {
 	return trial.InTx(ctx, m.writer.BeginTx, sql.TxOptions{}, func(tx wsql.Tx) error {
 		p, err := wsql.NewPublisher(tx, wsql.PublisherConfig{SchemaAdapter: m.config.SchemaAdapter}, nil)
 		if err != nil {
 			return err
 		}
-		return p.Publish(millTopic, messages...)
+		if err := p.Publish(millTopic, messages...); err != nil {
+			return err
+		}
+		hold()
+		return nil
 	})
 }
 
