@@ -260,6 +260,9 @@ func TestRefusals(t *testing.T) {
 		{nil, []string{"--dsn", "nothing"}, "dsn has no scheme"},
 		{[]string{"OUTBOX_DSN="}, []string{"--dsn", "env"}, "OUTBOX_DSN is not set"},
 		{[]string{"OUTBOX_PUBLISH="}, []string{"--publish", "env"}, "OUTBOX_PUBLISH is not set"},
+		{nil, []string{"--subscribers", "--shop"}, "give one of them"},
+		{nil, []string{"--subscribers", "--publish", "env"}, "leave out --publish"},
+		{nil, strings.Fields("--subscribers" + strings.Repeat(" --dsn env", 5)), "--dsn is given 5 times"},
 		{nil, []string{"--publish", "file:x"}, "knows how for nats://"},
 		{nil, []string{"--publish", "nats://h/?prefix=x"}, `option "prefix" is unknown`},
 	} {

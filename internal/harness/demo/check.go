@@ -120,11 +120,16 @@ func check(e evidence) Report {
 	committed := checkBusiness(e, &r)
 	published := checkFile(e.file, e.moved, committed, &r)
 	checkEffects(e.effects, committed, published, &r)
-	r.Left = e.left.Ready + e.left.Scheduled + e.left.Retry + e.left.Held + e.left.Dead
-	if r.Left > 0 {
-		r.broken("the outbox is empty in the end: %d messages are left, %d of them dead", r.Left, e.left.Dead)
-	}
+	checkEmpty(e.left, &r)
 	return r
+}
+
+// checkEmpty reports the messages that an outbox still has.
+func checkEmpty(left outbox.Stats, r *Report) {
+	r.Left = left.Ready + left.Scheduled + left.Retry + left.Held + left.Dead
+	if r.Left > 0 {
+		r.broken("the outbox is empty in the end: %d messages are left, %d of them dead", r.Left, left.Dead)
+	}
 }
 
 // checkBusiness compares the plan with the business tables and returns the committed

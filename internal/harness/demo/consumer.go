@@ -25,25 +25,33 @@ func (d *demo) consume(ctx context.Context, finished <-chan struct{}) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	source := &fileSource{demo: d, finished: finished, stop: stop}
-	billing, err := consumer.New(d.far, consumer.Config{
-		Name: "billing", Source: source, Logger: slog.New(slog.DiscardHandler),
-		Relay: relay.Config{RetryMin: 10 * time.Millisecond, PollMax: 100 * time.Millisecond, PublishTimeout: patience},
-	})
+	billing, err := d.consumer("billing", source, new(atomic.Int64))
 	if err != nil {
 		return err
 	}
-	var applied atomic.Int64 // numbers the effects in their order
-	consumer.Handle(billing, orderChanged, func(ctx context.Context, tx *sql.Tx, c orderChange) error {
+	err = billing.Run(ctx)
+	return cmp.Or(err, source.err)
+}
+
+// consumer returns a consumer that records each change as an effect. applied numbers the effects in their order.
+func (d *demo) consumer(name string, source receive.Source, applied *atomic.Int64) (*consumer.Consumer, error) {
+	c, err := consumer.New(d.far, consumer.Config{
+		Name: name, Source: source, Logger: slog.New(slog.DiscardHandler),
+		Relay: relay.Config{RetryMin: 10 * time.Millisecond, PollMax: 100 * time.Millisecond, PublishTimeout: patience},
+	})
+	if err != nil {
+		return nil, err
+	}
+	consumer.Handle(c, orderChanged, func(ctx context.Context, tx *sql.Tx, c orderChange) error {
 		n := applied.Add(1)
-		_, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO %s_effects (applied, message_id, order_id, revision) VALUES (%d, '%s', %d, %d)",
-			d.prefix, n, consumer.Message(ctx).ID, c.Order, c.Revision))
+		_, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO %s (applied, message_id, order_id, revision) VALUES (%d, '%s', %d, %d)",
+			d.effects(), n, consumer.Message(ctx).ID, c.Order, c.Revision))
 		if err == nil && n%97 == 50 {
 			return errors.New("the handler fails now and then")
 		}
 		return err
 	})
-	err = billing.Run(ctx)
-	return cmp.Or(err, source.err)
+	return c, nil
 }
 
 // fileSource is a [receive.Source] that reads the file. It loses its place once, and then delivers everything again.

@@ -127,7 +127,7 @@ func (s *shopDemo) create(ctx context.Context, d *demo, server string, plan []pl
 	if err := s.connect(d, server, "service.db"); err != nil {
 		return err
 	}
-	if err := d.migrate(ctx); err != nil {
+	if err := d.migrate(ctx, d.shop, d.far); err != nil {
 		return err
 	}
 	return d.fill(ctx, plan)

@@ -32,12 +32,12 @@ type orderChange struct {
 
 // table is one of the application's tables.
 type table struct {
-	db            *sql.DB
+	side          *outbox.Outbox // the outbox in the same database
 	name, columns string
 }
 
 func (d *demo) tables() []table {
-	shop, far := d.shop.DB(), d.far.DB()
+	shop, far := d.shop, d.far
 	return []table{
 		// The writers' plan.
 		{shop, d.prefix + "_plan", "message_id varchar(36) NOT NULL PRIMARY KEY, order_id integer NOT NULL, fate varchar(8) NOT NULL"},
@@ -46,9 +46,12 @@ func (d *demo) tables() []table {
 		// The business's own record of every change.
 		{shop, d.prefix + "_journal", "message_id varchar(36) NOT NULL PRIMARY KEY, order_id integer NOT NULL, revision integer NOT NULL"},
 		// The consumer's effects. No key of this table prevents duplicates.
-		{far, d.prefix + "_effects", "applied integer PRIMARY KEY, message_id varchar(36) NOT NULL, order_id integer NOT NULL, revision integer NOT NULL"},
+		{far, d.effects(), "applied integer PRIMARY KEY, message_id varchar(36) NOT NULL, order_id integer NOT NULL, revision integer NOT NULL"},
 	}
 }
+
+// effects returns the name of the consumer's table.
+func (d *demo) effects() string { return d.prefix + "_effects" + d.suffix }
 
 // fate says how a writer's transaction ends.
 type fate string
@@ -243,7 +246,7 @@ func (d *demo) collect(ctx context.Context) (e evidence, err error) {
 		e.orders[id] = revision
 		return err
 	})
-	read(far, "SELECT message_id, order_id, revision FROM "+d.prefix+"_effects ORDER BY applied", func(scan func(...any) error) error {
+	read(far, "SELECT message_id, order_id, revision FROM "+d.effects()+" ORDER BY applied", func(scan func(...any) error) error {
 		var c change
 		err := scan(&c.id, &c.order, &c.revision)
 		e.effects = append(e.effects, c)

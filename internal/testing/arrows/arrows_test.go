@@ -36,7 +36,7 @@ const room = "cmd/outbox/internal/"
 // fails the test, so each new folder needs a place in the architecture.
 var rules = []rule{
 	{folder: "dialect"},
-	{folder: "internal/harness/demo", own: []string{".", "dialect", "relay", "inbox", "receive", "consumer", "internal"}, others: []string{"github.com/google/uuid"}},
+	{folder: "internal/harness/demo", own: []string{".", "dialect", "relay", "inbox", "receive", "consumer", "publish/subscription", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/testing", own: []string{"*"}, others: []string{"*"}},
 	{folder: "internal/harness/docker", others: []string{"github.com/moby/moby", "github.com/testcontainers/testcontainers-go"}},
 	{folder: "internal/harness/freezewatch", own: []string{"relay"}},

@@ -43,13 +43,19 @@ tables.
 With --shop one relay process serves three services on SQLite files, and one more on
 each --dsn. After the kill, outbox move carries one service with its waiting messages
 to the first --dsn, or else to another file. That user must also be allowed to create
-triggers.`,
+triggers.
+
+With --subscribers there is no broker and no file: three consumers read the producer's
+outbox. Besides the kill, one is stopped and catches up, and one joins late. The first
+--dsn is the producer's, and up to three more are the subscribers'. The others use
+SQLite files.`,
 	Examples: `
   outbox demo
   outbox demo --publish nats://127.0.0.1:4222
   OUTBOX_DSN=postgres://user@host/test outbox demo --dsn env --orders 1000
-  outbox demo --shop --dsn env:POSTGRES_DSN --dsn env:MYSQL_DSN`,
-	FlagGroups: []cli.FlagGroup{{Title: "Demo flags", Names: "publish shop orders writers seed keep"}},
+  outbox demo --shop --dsn env:POSTGRES_DSN --dsn env:MYSQL_DSN
+  outbox demo --subscribers --dsn env:POSTGRES_DSN --dsn env:MYSQL_DSN`,
+	FlagGroups: []cli.FlagGroup{{Title: "Demo flags", Names: "publish shop subscribers orders writers seed keep"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		cfg := demo.Config{Orders: 100, Writers: 4}
 		positive := func(p *int, most int) func(string) error {
@@ -63,11 +69,12 @@ triggers.`,
 			}
 		}
 		var dsns []string
-		cli.ListFlag(fs, "dsn", "run on the database with this `DSN`, for example postgres://…; env takes it from OUTBOX_DSN, env:NAME from NAME; may be repeated with --shop; default: an embedded one", func(s string) error {
+		cli.ListFlag(fs, "dsn", "run on the database with this `DSN`, for example postgres://…; env takes it from OUTBOX_DSN, env:NAME from NAME; may be repeated with --shop or --subscribers; default: an embedded one", func(s string) error {
 			dsns = append(dsns, s)
 			return nil
 		})
 		wholeShop := fs.Bool("shop", false, "run several services with one relay, and move one to another database")
+		subscribers := fs.Bool("subscribers", false, "run three consumers that read the producer's outbox, without a broker")
 		fs.Func("orders", "the `number` of orders; each changes about five times (default 100)", positive(&cfg.Orders, 100_000))
 		fs.Func("writers", "the `number` of concurrent writers (default 4)", positive(&cfg.Writers, 64))
 		fs.Uint64Var(&cfg.Seed, "seed", 0, "the `number` that seeds all random choices; default: a random one")
@@ -75,21 +82,28 @@ triggers.`,
 		publish := fs.String("publish", "", "publish to the broker at this `URL`, for example nats://…; env takes it from OUTBOX_PUBLISH; default: a file")
 		asJSON := fs.Bool("json", false, "print the report as a JSON object")
 		return func(ctx context.Context, p *cli.Process) error {
-			if !*wholeShop {
+			if !*wholeShop && !*subscribers {
 				dsns = slices.Compact(dsns)
 				if len(dsns) > 1 {
-					return cli.Usagef("--dsn is given twice: keep one, or add --shop")
+					return cli.Usagef("--dsn is given twice: keep one, or add --shop or --subscribers")
 				}
 			}
-			if *wholeShop && *publish != "" {
+			switch {
+			case *wholeShop && *subscribers:
+				return cli.Usagef("--shop and --subscribers are different demos: give one of them")
+			case *wholeShop && *publish != "":
 				return cli.Usagef("the shop publishes to files: leave out --publish")
+			case *subscribers && *publish != "":
+				return cli.Usagef("subscribers need no broker: leave out --publish")
+			case *subscribers && len(dsns) > 1+demo.Subscribers:
+				return cli.Usagef("--dsn is given %d times: give at most one for the producer and %d for subscribers", len(dsns), demo.Subscribers)
 			}
-			return showMainJob(ctx, p, cfg, dsns, *publish, *wholeShop, *asJSON)
+			return showMainJob(ctx, p, cfg, dsns, *publish, *wholeShop, *subscribers, *asJSON)
 		}
 	},
 }
 
-func showMainJob(ctx context.Context, p *cli.Process, cfg demo.Config, dsns []string, publish string, wholeShop, asJSON bool) error {
+func showMainJob(ctx context.Context, p *cli.Process, cfg demo.Config, dsns []string, publish string, wholeShop, subscribers, asJSON bool) error {
 	publish = secret.Trim(publish)
 	if publish == "env" {
 		publish = p.Getenv("OUTBOX_PUBLISH")
@@ -126,6 +140,10 @@ func showMainJob(ctx context.Context, p *cli.Process, cfg demo.Config, dsns []st
 	if wholeShop {
 		r, err := demo.RunShop(ctx, cfg, servers)
 		return endDemo(ctx, p, r, r.OK, err, cfg.Seed, asJSON, printShopDemo)
+	}
+	if subscribers {
+		r, err := demo.RunSubscribers(ctx, cfg, servers)
+		return endDemo(ctx, p, r, r.OK, err, cfg.Seed, asJSON, printSubscribersDemo)
 	}
 	cfg.DSN = cmp.Or(servers...)
 	r, err := demo.Run(ctx, cfg)
@@ -242,5 +260,30 @@ func printShopDemo(w io.Writer, r demo.ShopReport) error {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "%s%s: %s, %.1fs, seed %d\n", &b, promises(r.OK), cli.Outboxes(len(r.Outboxes)), r.Seconds, r.Seed)
+	return err
+}
+
+func printSubscribersDemo(w io.Writer, r demo.SubscribersReport) error {
+	rows := [][]string{{"SUBSCRIBER", "ENGINE", "CAUGHT UP", "APPLIED", "LOST", "REPEATED", "UNEXPECTED", "OUT OF ORDER"}}
+	for _, s := range r.Subscribers {
+		row := []string{s.Name, s.Engine}
+		for _, n := range []int{s.CaughtUp, s.Effects, s.Lost, s.Repeated, s.Unexpected, s.OutOfOrder} {
+			row = append(row, fmt.Sprint(n))
+		}
+		rows = append(rows, row)
+	}
+	if err := cli.Table(w, rows); err != nil {
+		return err
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "\n%d transactions committed on %s, and %d rolled back\n", r.Committed, r.Engine, r.RolledBack)
+	fmt.Fprintf(&b, "%d relay killed by SIGKILL\n", r.RelaysKilled)
+	for _, broken := range r.Broken {
+		fmt.Fprintf(&b, "BROKEN: %s\n", broken)
+	}
+	if r.Folder != "" {
+		fmt.Fprintf(&b, "kept: folder %s, tables %s…\n", r.Folder, r.Prefix)
+	}
+	_, err := fmt.Fprintf(w, "%s%s: %d subscribers, no broker, %.1fs, seed %d\n", &b, promises(r.OK), len(r.Subscribers), r.Seconds, r.Seed)
 	return err
 }
