@@ -86,6 +86,7 @@ package outbox
 //     selection.go, and internal/operators/selection decides what it holds.
 //   - edit.go selects edits, and editor.go checks and makes them in batches.
 //   - purge.go removes old messages, and erases a key.
+//   - subscribers.go enables, lists and removes subscribers.
 //   - control.go sets pauses, rate limits and TTLs, which internal/operators/control stores. relays.go lists the
 //     relays, and obedience.go awaits them.
 //   - receivers.go shows a consumer's receivers, positions.go moves their positions, and takeover.go takes over their outbox.

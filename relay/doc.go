@@ -89,3 +89,4 @@ package relay
 // Beside the driver:
 //
 //	upkeep.go, purge.go               heartbeats, checks and retention
+//	abandoned.go                      freeing a dead relay's idle lanes for subscribers
