@@ -42,7 +42,7 @@ type reporter struct {
 
 // begin reports a position that the source has checked.
 func (r *reporter) begin(ctx context.Context, feed *donelog.Feed, at mark) error {
-	if err := r.send(ctx, at); err != nil {
+	if err := r.send(ctx, feed, at); err != nil {
 		return err
 	}
 	r.mu.Lock()
@@ -93,10 +93,10 @@ func (r *reporter) run(ctx context.Context) {
 			}
 		}
 	}
-	if _, at, due := r.due(control.Forever); due {
+	if feed, at, due := r.due(control.Forever); due {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastReportTimeout)
 		defer cancel()
-		_ = r.send(ctx, at) // otherwise the purge spares a little more
+		_ = r.send(ctx, feed, at) // otherwise the purge spares a little more
 	}
 }
 
@@ -132,7 +132,7 @@ func (r *reporter) due(age time.Duration) (*donelog.Feed, mark, bool) {
 func (r *reporter) renew(ctx context.Context, feed *donelog.Feed, at mark) error {
 	last, found, err := r.reported(ctx, feed)
 	if err == nil {
-		err = r.send(ctx, at)
+		err = r.send(ctx, feed, at)
 	}
 	if err != nil {
 		return fmt.Errorf("report the progress: %w", err)
@@ -159,11 +159,11 @@ func (r *reporter) reported(ctx context.Context, feed *donelog.Feed) (_ control.
 }
 
 // send reports a position to the producer.
-func (r *reporter) send(ctx context.Context, at mark) error {
+func (r *reporter) send(ctx context.Context, feed *donelog.Feed, at mark) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	producer := r.source.producer
-	p := control.Progress{Name: r.name, Identity: r.identity, Topics: r.source.cfg.Topics, Generation: at.generation, Place: at.Place, Top: at.top}
+	p := control.Progress{Name: r.name, Identity: r.identity, Topics: r.source.cfg.Topics, Log: feed.ID, Generation: at.generation, Place: at.Place, Top: at.top}
 	if err := p.Report(ctx, engine.Of(producer), producer.DB()); err != nil {
 		return r.source.wrap(ctx, err)
 	}

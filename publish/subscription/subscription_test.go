@@ -235,6 +235,21 @@ func TestEnableRefusesAConsumersOutbox(t *testing.T) {
 	says(t, p.EnableSubscribers(t.Context(), 0), outbox.ErrNotReady, "name the producer's outbox")
 }
 
+// TestStagingCopyForgetsSubscribers follows docs/operate/backups.md.
+func TestStagingCopyForgetsSubscribers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := enabled(t)
+		s, stop := p.subscribe("")
+		s.await(t, "the first report", func() bool { return s.caughtUp })
+		stop()
+		p.exec(`DELETE FROM outbox_control`)
+		check(t, p.EnableSubscribers(t.Context(), 0))
+		if got, err := p.Subscribers(t.Context()); err != nil || len(got.List) > 0 {
+			t.Errorf("got %+v (%v), want no subscriber", got.List, err)
+		}
+	})
+}
+
 func TestLargePayloadsComeInSmallBatches(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p := enabled(t)

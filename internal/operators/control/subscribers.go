@@ -27,8 +27,9 @@ type Progress struct {
 	Identity string `json:"identity,omitempty"`
 	// Topics may lack the last ones of a long list.
 	Topics []string `json:"topics"`
-	// Place is the subscriber's position in a generation of the log.
-	Generation int `json:"generation"`
+	// Place is the subscriber's position in a generation of the log with the ID Log.
+	Log        string `json:"log"`
+	Generation int    `json:"generation"`
 	sqlrepair.Place
 	// Top is the highest pos that it has read. It is above the position while a lower number may still be filled.
 	Top int64 `json:"top"`
@@ -57,7 +58,8 @@ func (p Progress) Delete(ctx context.Context, e *engine.Engine, db dialect.DB) e
 	return sqlrepair.New(e.SQL(), db).DeleteReport(ctx, p.owner)
 }
 
-// Subscribers returns the subscribers' reports, by name. One that is unreadable, or of another generation, has read nothing.
+// Subscribers returns the subscribers' reports, by name. It leaves out those of an earlier log, whose entry was deleted.
+// One that is unreadable, or of another generation, has read nothing.
 func (l Log) Subscribers(ctx context.Context, e *engine.Engine, db dialect.DB) (list []Progress, _ error) {
 	reports, err := e.Reports(ctx, db)
 	for _, r := range reports {
@@ -67,6 +69,9 @@ func (l Log) Subscribers(ctx context.Context, e *engine.Engine, db dialect.DB) (
 		var p Progress
 		if json.Unmarshal([]byte(r.Text), &p) != nil || p.Generation != l.Generation {
 			p.Place, p.Top = sqlrepair.Place{}, 0
+		}
+		if p.Log != "" && p.Log != l.ID {
+			continue
 		}
 		p.Name, p.Seen, p.owner = cmp.Or(p.Name, strings.TrimPrefix(r.Owner, subscriberPrefix)), r.Seen, r.Owner
 		list = append(list, p)
