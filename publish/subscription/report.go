@@ -33,7 +33,7 @@ type reporter struct {
 	standby bool
 	waiting int64     // as of noted
 	noted   time.Time // when the follower has last counted
-	told    int64     // what the sink last got
+	told    int64     // what the sink last got, or -1
 	sent    mark      // what the producer last got
 	sentAt  time.Time
 
@@ -67,10 +67,10 @@ func (r *reporter) noteStored(at mark, waiting int64) {
 }
 
 // noteStandby notes that another instance reads, and so reports.
-func (r *reporter) noteStandby(waiting int64) {
+func (r *reporter) noteStandby(feed *donelog.Feed, waiting int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.standby = true
+	r.feed, r.standby = feed, true
 	r.note(waiting)
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/handling/position"
 	"github.com/outbox-suite/outbox/internal/operators/control"
+	"github.com/outbox-suite/outbox/internal/operators/donelog"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/publish/subscription"
 	"github.com/outbox-suite/outbox/receive"
@@ -137,6 +138,10 @@ func (s *subscriber) Store(_ context.Context, batch []receive.Delivery) error {
 // subscribe runs a new subscriber until stop is called.
 func (p producer) subscribe(identity string) (_ *subscriber, stop func()) {
 	s := &subscriber{Keeper: lasting{new(position.Memory)}, identity: identity}
+	return s, p.run(s)
+}
+
+func (p producer) run(s *subscriber) (stop func()) {
 	source, err := subscription.NewSource(p.Outbox, subscription.SourceConfig{Topics: []string{"orders"}})
 	check(p.t, err)
 	ctx, cancel := context.WithCancel(position.WithKeeper(p.t.Context(), s))
@@ -151,7 +156,7 @@ func (p producer) subscribe(identity string) (_ *subscriber, stop func()) {
 		running.Wait()
 	}
 	p.t.Cleanup(stop)
-	return s, stop
+	return stop
 }
 
 // lasting is a keeper whose positions are not stale.
@@ -248,6 +253,49 @@ func TestStagingCopyForgetsSubscribers(t *testing.T) {
 			t.Errorf("got %+v (%v), want no subscriber", got.List, err)
 		}
 	})
+}
+
+// raced is a keeper in which another instance makes each move first.
+type raced struct{ position.Keeper }
+
+func (k raced) Move(ctx context.Context, moves ...position.Move) error {
+	return errors.Join(k.Keeper.Move(ctx, moves...), position.ErrElsewhere)
+}
+
+func TestInstanceThatLosesTheFirstRaceCounts(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := &subscriber{Keeper: raced{new(position.Memory)}}
+		enabled(t).run(s)
+		<-time.After(time.Second)
+		s.await(t, "a count", func() bool { return s.caughtUp })
+	})
+}
+
+// TestLaterTopicClosesNoGap gives a reader a known row beyond an open settle, as a topic that is added with a start does.
+func TestLaterTopicClosesNoGap(t *testing.T) {
+	p, ctx := enabled(t), t.Context()
+	p.publish("k", slices.Repeat([]string{"m"}, 100)...)
+	p.exec(`CREATE TABLE open AS SELECT * FROM outbox_done WHERE pos = 99`)
+	p.exec(`DELETE FROM outbox_done WHERE pos = 99`)
+	p.exec(`UPDATE outbox_lane SET owner = 'settling'`)
+	feed, err := donelog.OpenFeed(ctx, engine.Of(p.Outbox), p.DB())
+	check(t, err)
+	newest, err := feed.Seek(ctx, time.Now().Add(time.Hour).UnixMicro())
+	check(t, err)
+	reader, read := feed.Reader([]string{"orders"}, donelog.Place{}, newest), 0
+	readAll := func() {
+		for range 10 {
+			rows, err := reader.Next(ctx)
+			check(t, err)
+			read += len(rows)
+		}
+	}
+	readAll()
+	p.exec(`INSERT INTO outbox_done SELECT * FROM open`)
+	p.exec(`UPDATE outbox_lane SET owner = ''`)
+	if readAll(); read != 100 || reader.Position() != newest {
+		t.Errorf("%d of 100 rows were read, and the position is %v, want %v", read, reader.Position(), newest)
+	}
 }
 
 func TestLargePayloadsComeInSmallBatches(t *testing.T) {

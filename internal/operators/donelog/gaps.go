@@ -94,15 +94,17 @@ type ends struct {
 	final int64
 	// due is the number up to which no row has appeared, as far as the last look shows.
 	due int64
+	// newest is the highest number that is known to have been taken before the last look.
+	newest int64
 }
 
 // A laneEnd is the state of an owned lane's row, and the final of that lane.
 type laneEnd struct{ epoch, until, final int64 }
 
-// look takes the lanes' rows. The numbers up to before were taken before the previous look, and those up to newest before this one.
-func (e *ends) look(leases []sqlrepair.Lease, before, newest int64) {
-	owned := make(map[int]laneEnd)
-	e.final, e.due = newest, before
+// look takes the lanes' rows. The numbers up to newest were taken before they were read.
+func (e *ends) look(leases []sqlrepair.Lease, newest int64) {
+	owned, before := make(map[int]laneEnd), e.newest
+	e.final, e.due, e.newest = newest, before, newest
 	for _, lease := range leases {
 		lane, known := e.owned[lease.Lane]
 		same := known && len(lease.Owner) > 0 && lane.epoch == lease.Epoch && lane.until == lease.Until

@@ -52,7 +52,6 @@ func (w *world) commit(lane int) {
 type modelReader struct {
 	gaps
 	ends
-	newest int64
 }
 
 func (r *modelReader) poll(w *world, pass func()) (fresh []Row) {
@@ -73,12 +72,12 @@ func (r *modelReader) poll(w *world, pass func()) (fresh []Row) {
 		fresh = r.take(rows, r.final)
 	}
 	pass()
-	before := r.newest
+	var newest int64
 	if len(w.rows) > 0 {
-		r.newest = w.rows[len(w.rows)-1].Pos
+		newest = w.rows[len(w.rows)-1].Pos
 	}
 	pass()
-	r.look(w.lanes, before, r.newest)
+	r.look(w.lanes, newest)
 	return fresh
 }
 
