@@ -8,6 +8,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -67,4 +69,25 @@ func TestLanesLeftByARoundAreSettledAlone(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Subscribers wait for the settle, so a trickle is settled twice as often for them.
+func TestSubscribersGetEarlierSettles(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		if ok, err := (control.Log{}).Replace(t.Context(), engine.Of(o), o.DB(), control.Log{ID: "log", MaxLag: time.Hour}); !ok || err != nil {
+			t.Fatalf("enable the log: %t, %v", ok, err)
+		}
+		ops := countOps(m)
+		defer run(t, o, &broker{}, relay.Config{})()
+		for range 2 { // the first half warms up
+			ops.take()
+			for range 1000 {
+				m.enqueue(t, o, outbox.Message{Key: "k"})
+				time.Sleep(2 * time.Millisecond)
+			}
+		}
+		if got := ops.take()["settle and archive"]; got < 30 || got > 41 {
+			t.Errorf("got %d settles in two seconds, want about 40", got)
+		}
+	})
 }
