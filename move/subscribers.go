@@ -63,7 +63,7 @@ func (m *mover) checkTargetLog(ctx context.Context) error {
 
 // checkUnread checks that the rows above a position are all carried, and that their times keep the order of each lane.
 func (m *mover) checkUnread(ctx context.Context, p *control.Progress, since int64) error {
-	const page, remedy = 5000, "let it catch up, or remove it with `outbox subscribers --remove`"
+	const page, remedy = 5000, "let it catch up, or remove it with outbox subscribers --remove NAME"
 	tables, latest := m.from.doneTable(), make(map[int]int64)
 	for after, more := p.Pos, true; more; {
 		rows, err := get(ctx, m.from, func(ctx context.Context) ([]sqlrepair.LanePlace, error) { return tables.After(ctx, after, page) })

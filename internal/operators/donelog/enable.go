@@ -95,7 +95,7 @@ func (l *Log) refuseRepeats(ctx context.Context) error {
 		return err
 	}
 	return fmt.Errorf("%w: several done messages have the pos %d, as after a partitioning by 0.8.0, so subscribers could miss some: "+
-		"try again once the retention has passed, or first run `outbox purge --older-than 0s`", engine.ErrNotReady, pos)
+		"try again once the retention has passed, or first purge all its done messages, with --older-than 0", engine.ErrNotReady, pos)
 }
 
 // awaitArchives waits until the relays have learned of the log, if one of them has lately kept nothing.
