@@ -125,8 +125,8 @@ func checkPurgeWaits(t *testing.T, s *cmdtest.Shell) {
 	announce(s, "orders", 3, "b")
 
 	s.Says(cli.ExitOK, "subscribers", "SUBSCRIBER STATE LAG UNREAD LAST READ TOPICS billing ", " 3 ", " ago orders,refunds", "up to 168h")
-	if got := subscribersOf(s).Subscribers[0]; got.Unread != 3 || got.LagSeconds <= 0 || !slices.Equal(got.Topics, []string{"orders", "refunds"}) {
-		t.Errorf("got %+v, want 3 unread messages, a lag and both topics", got)
+	if got := subscribersOf(s).Subscribers[0]; got.Unread != 3 || got.LagSeconds <= 0 || got.State == "" || !slices.Equal(got.Topics, []string{"orders", "refunds"}) {
+		t.Errorf("got %+v, want a state, 3 unread messages, a lag and both topics", got)
 	}
 	hides(t, s.Says(cli.ExitOK, "purge --older-than 1h --dry-run", "0 messages"), "billing")
 	s.Says(cli.ExitOK, "purge --older-than 0 --dry-run", "2 messages would be purged", `for the subscribers "billing"`)
@@ -138,6 +138,23 @@ func checkPurgeWaits(t *testing.T, s *cmdtest.Shell) {
 	s.Says(cli.ExitOK, "subscribers --remove billing --by ann --reason retired", `subscriber "billing" is removed`)
 	s.Says(cli.ExitOK, "audit", "ann remove subscriber", "billing", "retired")
 	prints(s, "purge --older-than 0", "3 messages purged")
+}
+
+func TestPurgePassesASubscriberBeyondTheMaxLag(t *testing.T) {
+	t.Parallel()
+	s, billing := newProducer(t), newBilling(t)
+	subscribe(billing, s, "billing", "topics=orders")
+	announce(s, "orders", 3, "a")
+	age := func(hours string) {
+		execSQL(s, "UPDATE outbox_done SET done_at = done_at - "+hours+" * 3600 * 1000000")
+	}
+	age("100")
+	s.Says(cli.ExitOK, "subscribers", "billing behind 4d4h")
+	s.Says(cli.ExitOK, "purge --older-than 1h --dry-run", "0 messages would be purged", `"billing"`)
+	age("100")
+	prints(s, "purge --older-than 170h --dry-run", "3 messages would be purged")
+	prints(s, "purge --older-than 1h", "3 messages purged")
+	s.Says(cli.ExitOK, "subscribers", "billing overrun")
 }
 
 func TestMoveTakesSubscribersAlong(t *testing.T) {

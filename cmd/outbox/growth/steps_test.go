@@ -46,6 +46,7 @@ var (
 	mails     = group{number: 2, topic: "mails"}                                   // die, or are held
 	reminders = group{number: 3, topic: "reminders", more: `,"available_in":"9h"`} // are scheduled
 	stock     = group{number: 4, topic: "stock"}                                   // stay ready
+	news      = group{number: 5, topic: "news"}                                    // go to a subscriber
 )
 
 // Relays get a small batch, so that both sizes fill their windows.
@@ -135,11 +136,13 @@ var steps = []step{
 	{need: linear, line: "move --to $DSN --to-prefix moved --dry-run"},
 	{need: linear, line: "move --to $DSN --to-prefix moved", groups: 12},
 	{need: flat, line: "purge --prefix moved --older-than 9h", says: `\b0\b`},
-	{need: linear, line: "purge --prefix billing --older-than 0 --dry-run", says: `\d{4}`},
-	{need: linear, line: "purge --prefix billing --older-than 0", says: `\d{4}`},
+	{need: linear, line: "purge --prefix moved --older-than 0 --dry-run", says: `\d{4}`},
+	{need: linear, line: "purge --prefix moved --older-than 0", says: `\d{4}`},
 
-	{need: linear, line: "subscribers --prefix moved --enable", says: `are enabled`}, // may build an index
-	{need: linear, line: "receive --prefix billing --from $DSN#prefix=moved&topics=stock --http 127.0.0.1:0", analyze: true, groups: 2, visit: caughtUp, says: `stored=$N\b`},
+	{need: linear, line: "subscribers --prefix moved --enable", analyze: true, says: `are enabled`}, // may build an index
+	{need: linear, line: "enqueue --prefix moved", input: news.messages, says: `\b$N\b`},
+	{need: linear, line: "relay --prefix moved --publish subscribers: --until-empty --batch 100", analyze: true},
+	{need: linear, line: "receive --prefix billing --from $DSN#prefix=moved&topics=news --http 127.0.0.1:0", analyze: true, visit: caughtUp, says: `stored=$N\b`},
 	{need: linear, line: "subscribers --prefix moved", says: `billing`},
 	{need: linear, line: "subscribers --prefix moved --remove billing", says: `is removed`},
 	{need: linear, line: "purge --prefix moved --older-than 0 --dry-run", says: `\d{4}`},

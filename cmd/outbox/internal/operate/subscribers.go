@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // Subscribers is the command outbox subscribers.
@@ -31,8 +32,8 @@ are upgraded. It builds an index on PostgreSQL and SQL Server, and is safe to re
 A relay must still run: without a broker, give it --publish subscribers:
 
 The purge keeps what a subscriber has not read, until that is --max-lag old. Beyond
-that, the subscriber reports a loss. A subscriber is "at risk" from half of that time,
-and "overrun" once the purge has passed it.
+that, the subscriber reports a loss. Its STATE is "silent" after two minutes without a
+report, "behind" from half of --max-lag, and "overrun" once the purge has passed it.
 
 --remove lets the purge pass an abandoned subscriber. Stop it first, or it comes back
 with its next report. See docs/consume/subscriptions.md.
@@ -94,28 +95,12 @@ with --outbox, or give --all-outboxes.`,
 type subscriberList struct {
 	Enabled       bool               `json:"enabled"`
 	MaxLagSeconds float64            `json:"max_lag_seconds"`
-	Subscribers   []listedSubscriber `json:"subscribers"`
-}
-
-type listedSubscriber struct {
-	Name            string   `json:"name"`
-	Topics          []string `json:"topics"`
-	Unread          int64    `json:"unread"`
-	LagSeconds      float64  `json:"lag_seconds"`
-	LastReadSeconds float64  `json:"last_read_seconds"`
-	AtRisk          bool     `json:"at_risk"`
-	Overrun         bool     `json:"overrun"`
+	Subscribers   []subscriberStatus `json:"subscribers"`
 }
 
 func newSubscriberList(all outbox.Subscribers) subscriberList {
-	list := subscriberList{Enabled: all.Enabled, MaxLagSeconds: all.MaxLag.Seconds(), Subscribers: []listedSubscriber{}}
-	for _, s := range all.List {
-		list.Subscribers = append(list.Subscribers, listedSubscriber{
-			Name: s.Name, Topics: s.Topics, Unread: s.Unread, LagSeconds: s.Lag.Seconds(), LastReadSeconds: s.LastRead.Seconds(),
-			AtRisk: all.AtRisk(s), Overrun: s.Overrun,
-		})
-	}
-	return list
+	status := subscribersStatusOf(statusreport.Subscribers{Subscribers: all})
+	return subscriberList{all.Enabled, status.MaxLagSeconds, append([]subscriberStatus{}, status.Subscribers...)}
 }
 
 func listSubscribers(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
@@ -127,17 +112,10 @@ func listSubscribers(ctx context.Context, p *cli.Process, o *database.Opened) (s
 	r := scope.Reply{JSON: newSubscriberList(all)}
 	short := cli.ClipFor(p.Stdout)
 	for _, s := range all.List {
-		state, unread := "ok", strconv.FormatInt(s.Unread, 10)
 		if all.AtRisk(s) {
-			state = "at risk"
 			r.Weight++
 		}
-		if s.Overrun {
-			state = "overrun"
-		}
-		if s.Unread >= outbox.DefaultCount {
-			unread += "+"
-		}
+		state, unread := statusreport.Subscribers{Subscribers: all}.State(s), counted{limit: outbox.DefaultCount}.text(s.Unread)
 		r.Rows = append(r.Rows, []string{s.Name, state, cli.Age(s.Lag), unread, cli.Age(s.LastRead) + " ago", short(strings.Join(s.Topics, ","), 60)})
 	}
 	switch {
