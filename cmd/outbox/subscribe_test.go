@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -58,7 +59,7 @@ func TestSubscriberWaitsForItsProducer(t *testing.T) {
 	p.Logs("give the option prefix=shop")
 	producer.OK("", "migrate", "--lanes", "3")
 	p.Logs("`outbox subscribers --enable --dsn ")
-	producer.OK("", "subscribers", "--enable")
+	paste(billing, regexp.MustCompile("outbox subscribers --enable [^`]*").FindString(p.Err.String()))
 	announce(producer, "orders", 2, "a")
 	p.Await("both are stored", func() bool { return billing.Status("ready") == 2 })
 	awaitStatus(t, "http://"+logged(p, "address")+"/readyz", http.StatusOK)

@@ -362,6 +362,9 @@ func TestSuggestedCommandsRun(t *testing.T) {
 			t.Errorf("%s: nothing tells `%s` where the outbox is", file, line)
 			continue
 		}
+		if line == "outbox subscribers --enable" { // this outbox is a consumer's: TestSubscriberWaitsForItsProducer pastes it
+			continue
+		}
 		paste(modes["--config"].Shell, strings.Trim(addressed, "`"))
 		ran[strings.Fields(line)[1]] = true
 	}
