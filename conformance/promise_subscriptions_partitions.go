@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 )
 
 var subscriberOutlastsPartitions = Scenario{
@@ -47,19 +48,21 @@ var droppedDaysSpareUnread = Scenario{
 		m := c.member("billing", orders)
 		q := engine.Of(t.box).SQL()
 		box := t.newBox(t.db, wrapped(t.target.Dialect, func(s dialect.Store) dialect.Store { return dailyStore{Store: s, sql: &q} }))
-		expectDrop := func(when string, rows int) {
-			kept, err := box.KeepPartitions(t.ctx, time.Hour)
+		dropDays := func(when string, want int) {
+			_, err := box.KeepPartitions(t.ctx, time.Hour)
 			t.must(err, "keep partitions")
-			t.expect("rows in the days that were dropped "+when, kept.Dropped, rows)
+			left, err := sqlrepair.New(q, t.db).CountAfter(t.ctx, 0, 100)
+			t.must(err, "count the log's rows")
+			t.expect("rows left after days were dropped "+when, int(left), want)
 		}
 		read := c.shipAged(outbox.DefaultMaxLag+6*day, "a", "b")
 		m.visit("at first", read...)
-		expectDrop("once they were read", len(read))
+		dropDays("that were read", 0)
 		m.visit("after its position's day was dropped", c.shipAged(outbox.DefaultMaxLag+4*day, "a")...)
 
 		lost := c.shipAged(outbox.DefaultMaxLag+2*day, "a", "b")
 		unread := slices.Concat(c.shipAged(3*day, "a", "b"), c.ship("a"))
-		expectDrop("beyond the cap", 1+len(lost))
+		dropDays("beyond the cap", len(unread))
 		m.losses++
 		m.visit("after an unread day was dropped", unread...)
 		m.expectLost("after an unread day was dropped", len(lost))
@@ -75,7 +78,7 @@ type dailyStore struct {
 
 func (s dailyStore) Unwrap() dialect.Store { return s.Store }
 
-// KeepPartitions deletes the rows of whole days, and reports their number in place of the days'.
+// KeepPartitions deletes the rows of whole days.
 func (s dailyStore) KeepPartitions(ctx context.Context, db dialect.DB, olderThan time.Duration) (dialect.Partitions, error) {
 	kept := dialect.Partitions{Partitioned: true}
 	now, err := s.Clock(ctx, db)
@@ -83,14 +86,8 @@ func (s dailyStore) KeepPartitions(ctx context.Context, db dialect.DB, olderThan
 	if err != nil || end < 0 {
 		return kept, err
 	}
-	err = s.sql.Write(ctx, db, func(tx *sql.Tx) error {
-		result, err := tx.ExecContext(ctx, s.sql.Expand("DELETE FROM {done} WHERE done_at < "+s.sql.Time(s.sql.Placeholder(1))), end)
-		if err != nil {
-			return err
-		}
-		n, err := result.RowsAffected()
-		kept.Dropped = int(n)
+	return kept, s.sql.Write(ctx, db, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, s.sql.Expand("DELETE FROM {done} WHERE done_at < "+s.sql.Time(s.sql.Placeholder(1))), end)
 		return err
 	})
-	return kept, err
 }
