@@ -18,7 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// A mutant breaks one rule of the recovery.
+// A mutant breaks one rule of the recovery, or of subscriptions.
 type mutant struct {
 	name, file string
 	// The text old stands once in the file. In its replacement, $old is that text, and $on is true while the mutant runs.
@@ -34,6 +34,12 @@ const (
 	hold         = "internal/handling/hold/hold.go"
 	verification = "internal/operators/verification/verification.go"
 	compare      = "receive/compare.go"
+	gaps         = "internal/operators/donelog/gaps.go"
+	feed         = "internal/operators/donelog/feed.go"
+	unread       = "internal/operators/control/unread.go"
+	purge        = "internal/operators/control/purge.go"
+	resume       = "publish/subscription/resume.go"
+	poll         = "internal/engines/sqlstore/sqlrepair/poll.go"
 )
 
 var mutants = []mutant{
@@ -75,13 +81,48 @@ var mutants = []mutant{
 	{"missing is no failure", "receive/verify.go", "v.Missing+v.Dead+v.Discarded > 0", "$old && !($on && v.Dead+v.Discarded == 0)", "Verify/CountsEveryFate"},
 	{"dead is no failure", "receive/verify.go", "v.Missing+v.Dead+v.Discarded > 0", "$old && !($on && v.Missing+v.Discarded == 0)", "Verify/CountsEveryFate"},
 	{"waiting is all handled", "receive/verify.go", "v.Waiting+v.Unknown > 0", "$old && !$on", "Verify/CountsEveryFate"},
+
+	{"a plain cursor", gaps, "last > max(g.next.Pos, final)", "$old && !$on", "Subscription/AwaitsLateSettles Subscription/DeadRelaysLaneIsFreed"},
+	{"the position passes gaps", gaps, "return g.open[0].after", "if !$on { $old }", "Subscription/AwaitsLateSettles Subscription/DeadRelaysLaneIsFreed"},
+	{"every lane has changed", gaps, "lane.until == lease.Until", "$old && !$on", "Subscription/AwaitsLateSettles"},
+	{"no lane has an owner", gaps, "e.final = min(e.final, lane.final)", "if !$on { $old }", "Subscription/AwaitsLateSettles"},
+	{"a changed lane fills no gap", gaps, "e.due = min(e.due, lane.final)", "if !$on { $old }", "Subscription/AwaitsLateSettles"},
+	{"a later row passes a filled gap", gaps, "quiet = min(quiet, lane.final)", "if !$on { $old }", "Subscription/AwaitsLateSettles"},
+	{"no gap closes", gaps, "closed := min(g.from(final), start)", "$old; if $on { closed = 0 }", "Subscription/DeadRelaysLaneIsFreed"},
+	{"no lane is freed", "relay/purge.go", "r.freeAbandoned(ctx)", "if !$on { $old }", "Subscription/DeadRelaysLaneIsFreed"},
+	{"a discard is wanted", poll, "string(outcome) == dialect.Published", "($old || $on)", "Subscription/EachHandlesItsTopics"},
+	{"only one topic is wanted", poll, "nth >= 0", "$old && !($on && nth > 0)", "Subscription/EachHandlesItsTopics Subscription/OutlastsKills"},
+	{"a standby never reads", "publish/subscription/follow.go", "now.Sub(idle) >= takeOverAfter || now.Sub(moved) >= idleReport", "($old) && !$on", "Subscription/SubscriberGoesBack"},
+	{"no start", resume, "since := f.feed.From(f.start)", "$old; if $on { since = 0 }", "Subscription/StartsLate"},
+	{"a new topic joins the others", resume, "t.mark = f.markAt(first)", "$old; if $on { t.mark = f.topics[0].mark }", "Subscription/StartsLate"},
+
+	{"the log never changes", "internal/operators/donelog/reader.go", "row.At == at", "$old || $on", "Subscription/ProducerGoesBack"},
+	{"no look back", feed, "r.Place, err = f.Seek(ctx, since)", "if $on { since = from.At + 1 }; $old", "Subscription/ProducerGoesBack"},
+	{"a number is a place", feed, "same := generation == f.Generation", "$old; if $on { r.Place = row; return r, nil }", "Restore/SubscribersGoOn Subscription/ProducerGoesBack"},
+
+	{"a purge spares nothing", unread, "return pos > u.slowest", "$old && !$on", "Subscription/ClockSetBack Subscription/NoRetentionMissesNothing Subscription/PurgeAwaitsTheSlowest"},
+	{"a purge awaits one subscriber", unread, "u.slowest = min(u.slowest, subscribers[i].Pos)", "$old; if $on { u.slowest = subscribers[i].Pos }", "Subscription/PurgeAwaitsTheSlowest"},
+	{"no cap", unread, "u.now.Sub(time.UnixMicro(at)) < u.MaxLag", "($old || $on)", "Subscription/OverrunIsACountedLoss"},
+	{"the cap shortens the retention", purge, "return &Purge{", "if $on { age = min(age, 7*24*time.Hour) }; $old", "Subscription/OverrunIsACountedLoss"},
+	{"days go unread", unread, "func (u *unread) cutDays(ctx context.Context, age time.Duration) (time.Duration, error) {", "$old if $on { u.MaxLag = 0 };", "Subscription/DroppedDaysSpareUnread"},
+	{"days go without a cut", unread, "return age, MarkCut(", "if $on { return age, nil }; $old", "Subscription/DroppedDaysSpareUnread"},
+	{"no retention keeps nothing", "relay/purge.go", "r.controls.logged.Load() || !r.reportGap(ctx)", "!$on && $old", "Subscription/NoRetentionMissesNothing"},
+	{"nobody is removed", "internal/operators/control/subscribers.go", "return sqlrepair.New(e.SQL(), db).DeleteReport(", "if $on { return nil }; $old", "Subscription/RemovedHoldsNothing"},
+
+	{"an overrun is no loss", resume, "case to.Purged > 0", "$old && !$on", "Subscription/OverrunIsACountedLoss Subscription/RemovedHoldsNothing"},
+	{"a loss is counted short", feed, "r.Purged, from = cut.Pos-from.Pos, cut", "$old; if $on { r.Purged-- }", "Subscription/OverrunIsACountedLoss"},
+	{"a missing position is no loss", resume, "case to.Unsure", "$old && !$on", "Subscription/UnmarkedPurgeIsALoss"},
+	{"every rewind is a loss", feed, "older.Pos == 0", "($old || $on)", "Restore/SubscribersGoOn Subscription/ProducerGoesBack"},
+
+	{"a move leaves unread rows", "move/subscribers.go", "row.At < since", "$old && !$on", "Move/RefusesToLeaveUnread"},
+	{"a move leaves the subscribers", "move/subscribers.go", "return p.Report(", "if $on { return nil }; $old", "Move/CarriesSubscribers"},
 }
 
 // envMutant names the mutant that a test binary runs.
 const envMutant = "OUTBOX_TEST_MUTANT"
 
 // TestMutants builds this package's tests with all mutants, and runs them with one at a time. Each scenario of the recovery
-// must fail with some mutant, and pass with none.
+// and of subscriptions must fail with some mutant, and pass with none.
 func TestMutants(t *testing.T) {
 	storetest.NeedMutants(t)
 	if name := os.Getenv(envMutant); name != "" {
@@ -102,8 +143,8 @@ func TestMutants(t *testing.T) {
 	}
 	for _, s := range conformance.Scenarios() {
 		area, _, _ := strings.Cut(s.Name, "/")
-		runsHere := !slices.Contains(s.Needs, conformance.Partitions)
-		if runsHere && slices.Contains([]string{"CatchUp", "Log", "Verify"}, area) && !slices.Contains(detectors(), s.Name) {
+		runsHere := !slices.Contains(s.Needs, conformance.Partitions) && s.Name != "Subscription/OpenProducerDelaysNobody"
+		if runsHere && slices.Contains([]string{"CatchUp", "Log", "Subscription", "Verify"}, area) && !slices.Contains(detectors(), s.Name) {
 			t.Errorf("no mutant makes %s fail", s.Name)
 		}
 	}
