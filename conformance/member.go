@@ -5,7 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -28,6 +30,17 @@ type member struct {
 	due map[int][]int
 	// losses is the number of losses that it must have reported.
 	losses int
+	// warned helps to explain a failure.
+	warned lastLine
+}
+
+// lastLine is a writer that keeps a logger's last line.
+type lastLine struct{ atomic.Pointer[string] }
+
+// Write implements [io.Writer].
+func (l *lastLine) Write(line []byte) (int, error) {
+	l.Store(new(oneLine(string(line))))
+	return len(line), nil
 }
 
 // A membership is all that a process needs to run a member.
@@ -57,6 +70,9 @@ func (c *club) member(name string, topics ...string) *member {
 		"CREATE TABLE "+m.Effects+" (k INT NOT NULL, nth INT NOT NULL, step INT NOT NULL, PRIMARY KEY (k, nth))")
 	t.must(err, "create a table for a subscriber's effects")
 	t.onCleanup(func() {
+		if line := m.warned.Load(); line != nil && t.run.Result().Got != "" {
+			t.note("the last warning of %s: %s", name, *line)
+		}
 		t.endWork()
 		t.dropTable(m.box.DB(), m.Effects, new(dropRetries))
 	})
@@ -64,14 +80,14 @@ func (c *club) member(name string, topics ...string) *member {
 }
 
 // consumer returns an instance of the member.
-func (m *membership) consumer(producer, own *outbox.Outbox, cfg relay.Config) (*consumer.Consumer, error) {
+func (m *membership) consumer(producer, own *outbox.Outbox, cfg relay.Config, log *slog.Logger) (*consumer.Consumer, error) {
 	source, err := subscription.NewSource(producer, subscription.SourceConfig{Topics: m.Topics})
 	if err != nil {
 		return nil, err
 	}
 	cfg.MaxAttempts = 1000
 	c, err := consumer.New(own, consumer.Config{
-		Name: m.Name, Source: source, Concurrency: 2, Logger: silent, Relay: cfg, Receive: receive.Config{Start: m.Start},
+		Name: m.Name, Source: source, Concurrency: 2, Logger: log, Relay: cfg, Receive: receive.Config{Start: m.Start},
 	})
 	if err != nil {
 		return nil, err
@@ -94,7 +110,7 @@ func subscribe(ctx context.Context, d dialect.Dialect, db *sql.DB, spec childSpe
 	if err := errors.Join(producerErr, ownErr); err != nil {
 		return err
 	}
-	c, err := spec.Member.consumer(producer, own, spec.Config)
+	c, err := spec.Member.consumer(producer, own, spec.Config, silent)
 	if err != nil {
 		return err
 	}
@@ -107,7 +123,8 @@ func subscribe(ctx context.Context, d dialect.Dialect, db *sql.DB, spec childSpe
 // start runs an instance in this process, until stop is called or the scenario ends.
 func (m *member) start() (stop func()) {
 	t := m.c.t
-	c, err := m.consumer(m.c.log, t.boxOf(&m.Tables, m.box.DB(), t.target.Dialect), quick(t.nextName()))
+	log := slog.New(slog.NewTextHandler(&m.warned, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	c, err := m.consumer(m.c.log, t.boxOf(&m.Tables, m.box.DB(), t.target.Dialect), quick(t.nextName()), log)
 	t.must(err, "new consumer")
 	c.Use(func(ctx context.Context, got relay.Message, next func(context.Context) (consumer.Outcome, error)) (consumer.Outcome, error) {
 		m.c.checkContent(&got.Message)
