@@ -157,7 +157,7 @@ type Milestone Place
 func (f *Feed) Audit(ctx context.Context, last Milestone, pos int64) (next Milestone, holds bool, _ error) {
 	holds = true
 	err := f.log.read(ctx, func(ctx context.Context) error {
-		latest, err := f.log.tables.LastBefore(ctx, time.Now().Add(control.Forever).UnixMicro())
+		latest, err := f.log.tables.Latest(ctx)
 		next = Milestone{Pos: pos, At: max(latest.At, last.At)}
 		if err != nil || last.Pos == 0 {
 			return err

@@ -68,9 +68,17 @@ func (t *Tables) entries(ctx context.Context, query string, args []any) (list []
 
 // LastBefore returns the last done row before a time. Its Pos is 0 if there is none.
 func (t *Tables) LastBefore(ctx context.Context, before int64) (Entry, error) {
-	ordered, b := *t, t.binds() // without the hints, which may ask for the ascending order
+	b := t.binds()
+	return t.last(ctx, " WHERE d.done_at < "+b.time(before), b)
+}
+
+// Latest returns the done row with the latest time. Its Pos is 0 if there is none.
+func (t *Tables) Latest(ctx context.Context) (Entry, error) { return t.last(ctx, "", t.binds()) }
+
+func (t *Tables) last(ctx context.Context, where string, b *binds) (Entry, error) {
+	ordered := *t // without the hints, which may ask for the ascending order
 	ordered.e.Read = t.e.Ordered
-	rest := t.from(dialect.DoneTable) + " WHERE d.done_at < " + b.time(before) + " ORDER BY d.done_at DESC, d.pos DESC"
+	rest := t.from(dialect.DoneTable) + where + " ORDER BY d.done_at DESC, d.pos DESC"
 	rows, err := ordered.entries(ctx, t.e.Expand(t.limited(t.entryColumns()+rest, 1)), b.args)
 	if err != nil || len(rows) == 0 {
 		return Entry{}, err
