@@ -46,7 +46,7 @@ type Subscribers struct {
 type Subscriber struct {
 	Name   string
 	Topics []string
-	// Unread counts the done messages that it has not passed yet, in all topics, up to [DefaultCount].
+	// Unread counts the done messages after its position, in all topics, up to [DefaultCount].
 	Unread int64
 	// Lag is the time since the first of them was published, or 0 if there is none.
 	Lag time.Duration
@@ -84,11 +84,11 @@ func (o *Outbox) subscribers(ctx context.Context) (Subscribers, error) {
 	for i := range reports {
 		p := &reports[i]
 		one := Subscriber{Name: p.Name, Topics: p.Topics, LastRead: p.Seen, Overrun: cuts[log.Generation].Pos > p.Pos}
-		first, err := tables.After(ctx, p.Top, 1)
+		first, err := tables.After(ctx, p.Pos, 1)
 		if len(first) > 0 {
 			one.Lag = max(now.Sub(time.UnixMicro(first[0].At)), 0)
 			err = new(batchsize.Size).Do(ctx, e, DefaultCount, func(limit int) (err error) {
-				one.Unread, err = tables.CountAfter(ctx, p.Top, limit)
+				one.Unread, err = tables.CountAfter(ctx, p.Pos, limit)
 				return err
 			})
 		}

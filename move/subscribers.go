@@ -161,7 +161,7 @@ func (m *mover) copyProgress(ctx context.Context, p control.Progress, generation
 		if p.Place, err = donelog.Seek(ctx, m.to.doneTable(), since); err != nil {
 			return err
 		}
-		p.Generation, p.Top = generation, p.Pos
+		p.Generation = generation
 		return p.Report(ctx, m.to.engine, m.to.box.DB())
 	})
 }

@@ -163,7 +163,7 @@ func (r *reporter) send(ctx context.Context, feed *donelog.Feed, at mark) error 
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	producer := r.source.producer
-	p := control.Progress{Name: r.name, Identity: r.identity, Topics: r.source.cfg.Topics, Log: feed.ID, Generation: at.generation, Place: at.Place, Top: at.top}
+	p := control.Progress{Name: r.name, Identity: r.identity, Topics: r.source.cfg.Topics, Log: feed.ID, Generation: at.generation, Place: at.Place}
 	if err := p.Report(ctx, engine.Of(producer), producer.DB()); err != nil {
 		return r.source.wrap(ctx, err)
 	}

@@ -31,8 +31,6 @@ type Progress struct {
 	Log        string `json:"log"`
 	Generation int    `json:"generation"`
 	sqlrepair.Place
-	// Top is the highest pos that it has read. It is above the position while a lower number may still be filled.
-	Top int64 `json:"top"`
 	// Seen is the age of the report.
 	Seen time.Duration `json:"-"`
 
@@ -68,7 +66,7 @@ func (l Log) Subscribers(ctx context.Context, e *engine.Engine, db dialect.DB) (
 		}
 		var p Progress
 		if json.Unmarshal([]byte(r.Text), &p) != nil || p.Generation != l.Generation {
-			p.Place, p.Top = sqlrepair.Place{}, 0
+			p.Place = sqlrepair.Place{}
 		}
 		if p.Log != "" && p.Log != l.ID {
 			continue

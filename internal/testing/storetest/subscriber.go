@@ -134,7 +134,7 @@ func (f *Fixture) checkSubscriberGrants(as As) {
 	f.OK(err)
 	f.Is("rows", len(rows), 3)
 	f.OK(second(feed.Resume(ctx, 0, rows[0].Place, 0)))
-	f.OK(control.Progress{Name: "billing", Place: rows[0].Place, Top: rows[0].Pos}.Report(ctx, engine.Of(f.Box(own.DB)), own.DB))
+	f.OK(control.Progress{Name: "billing", Place: rows[0].Place}.Report(ctx, engine.Of(f.Box(own.DB)), own.DB))
 	for _, statement := range []string{
 		"SELECT lane FROM {ready}", "SELECT lane FROM {parked}", "DELETE FROM {done}", "UPDATE {done} SET lane = 0", "UPDATE {lane} SET epoch = 0",
 		"DELETE FROM {control}", "UPDATE {meta} SET lanes = 1",

@@ -36,7 +36,7 @@ func Subscribe(t *testing.T, box *outbox.Outbox, name string, read int, topics .
 		if err != nil || len(rows) < read {
 			t.Fatalf("found %d done messages, want %d: %v", len(rows), read, err)
 		}
-		p.Place, p.Top = rows[read-1].Place, rows[read-1].Pos
+		p.Place = rows[read-1].Place
 	}
 	if err := p.Report(ctx, e, box.DB()); err != nil {
 		t.Fatal(err)
