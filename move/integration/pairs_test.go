@@ -24,7 +24,7 @@ func target(t *testing.T, engine string) conformance.Target {
 }
 
 // onRing lists the scenarios that use each engine once as source and once as target.
-var onRing = []string{"ResumesAfterKills", "FencesBothSides", "ForwardsInOrder", "CarriesRoutines"}
+var onRing = []string{"ResumesAfterKills", "FencesBothSides", "ForwardsInOrder", "CarriesRoutines", "CarriesSubscribers"}
 
 // TestPairs moves an outbox from each engine to the next. The first pair runs every scenario.
 // With OUTBOX_FULL=1, every step is interrupted.

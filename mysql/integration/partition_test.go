@@ -259,3 +259,11 @@ func TestNewPartitionsAreWhole(t *testing.T) {
 		f.Is("horizon", f.Whole(), 0)
 	})
 }
+
+func TestPartitionsSpareUnread(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		f.done(`UTC_TIMESTAMP(6) - INTERVAL 3 DAY`, 3)
+		f.Exec(`ALTER TABLE {done} PARTITION BY RANGE COLUMNS (done_at) (PARTITION a VALUES LESS THAN ('` + f.day(-2) + `'), PARTITION z VALUES LESS THAN (MAXVALUE))`)
+		enginetest.DropSparesUnread(&f.Fixture)
+	})
+}

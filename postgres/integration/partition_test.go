@@ -266,3 +266,14 @@ func TestNewPartitionsAreWhole(t *testing.T) {
 		f.Is("horizon", f.Whole(), 0)
 	})
 }
+
+func TestPartitionsSpareUnread(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		f.utc()
+		f.done(`now() - interval '3 days'`, 3)
+		f.partition()
+		f.Exec(`ALTER TABLE {done} DETACH PARTITION {schema}.{name:done_before}`)
+		f.Exec(`ALTER TABLE {done} ATTACH PARTITION {schema}.{name:done_before} FOR VALUES FROM (MINVALUE) TO ('` + f.day(-2) + `')`)
+		enginetest.DropSparesUnread(&f.Fixture)
+	})
+}

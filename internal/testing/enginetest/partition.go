@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -122,4 +123,26 @@ func DropMarks(f *storetest.Fixture) {
 	dropped, mark = keep(2 * day)
 	f.Is("dropped days", dropped, 1)
 	f.Is("the mark covers the day, and no later row", mark >= now.Truncate(day).Add(-2*day).UnixMicro() && mark < now.Add(-day).UnixMicro(), true)
+}
+
+// DropSparesUnread checks that a day is dropped only once a subscriber has read it, and that this moves the cut. The done
+// table must have the rows 1 to 3, in a partition that ended two days ago.
+func DropSparesUnread(f *storetest.Fixture) {
+	f.Helper()
+	box := f.Box(f.DB)
+	f.OK(box.EnableSubscribers(f.Context(), 0))
+	log, err := control.ReadLog(f.Context(), f.Store, f.DB)
+	f.OK(err)
+	keep := func(read int64) []any {
+		f.Helper()
+		progress := control.Progress{Name: "billing", Log: log.ID, Pos: read}
+		f.OK(progress.Report(f.Context(), engine.Of(box), f.DB))
+		kept, err := box.KeepPartitions(f.Context(), time.Hour)
+		f.OK(err)
+		cuts, err := control.ReadCuts(f.Context(), f.Store, f.DB)
+		f.OK(err)
+		return []any{kept.Dropped, cuts[0].Pos}
+	}
+	f.Is("dropped days and cut, with an unread row", keep(2), "[0 0]")
+	f.Is("dropped days and cut, once all is read", keep(3), "[1 3]")
 }
