@@ -1607,7 +1607,7 @@ SELECT EXISTS (
 CREATE INDEX ON "Odd ""x"""."order_done" (pos)
 
 -- posBehind --
-SELECT coalesce(pg_sequence_last_value(pg_get_serial_sequence($1::text, 'pos')::regclass), 0) < coalesce((SELECT max(pos) FROM "Odd ""x"""."order_done"), 0)
+SELECT nextval(pg_get_serial_sequence($1::text, 'pos')) <= coalesce((SELECT max(pos) FROM "Odd ""x"""."order_done"), 0)
 
 -- lastPos --
 SELECT pos FROM "Odd ""x"""."order_done", generate_subscripts('{1}'::int[], 1) ORDER BY pos DESC LIMIT 1
