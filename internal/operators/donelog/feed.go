@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 	"github.com/outbox-suite/outbox/internal/operators/control"
 )
@@ -117,6 +118,9 @@ func (f *Feed) Resume(ctx context.Context, generation int, from Place, floor int
 	err := f.log.read(ctx, func(ctx context.Context) (err error) {
 		row, err = f.log.tables.Through(ctx, from.Pos)
 		if err == nil && row != from {
+			row, err = f.confirmThrough(ctx, from.Pos)
+		}
+		if err == nil && row != from {
 			older, err = f.log.tables.LastBefore(ctx, from.At+1)
 		}
 		if err == nil {
@@ -148,6 +152,18 @@ func (f *Feed) Resume(ctx context.Context, generation int, from Place, floor int
 	}
 	r.Place, err = f.Seek(ctx, since)
 	return r, err
+}
+
+// confirmThrough looks for a missing row again. A partitioning that began after the feed was opened may have hidden it.
+func (f *Feed) confirmThrough(ctx context.Context, pos int64) (Place, error) {
+	moving, err := f.log.engine.Entries(ctx, f.log.db, frozen.PartitioningKind)
+	if err != nil {
+		return Place{}, err
+	}
+	if len(moving) > 0 {
+		return Place{}, errPartitioning
+	}
+	return f.log.tables.Through(ctx, pos)
 }
 
 // A Milestone says that no row up to Pos is later than At. A counter that starts again breaks that, and hides its rows from a [Reader].
