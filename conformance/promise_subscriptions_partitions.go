@@ -23,8 +23,8 @@ var subscriberOutlastsPartitions = Scenario{
 		read := c.shipAged(5*day, "a", "b")
 		slow.visit("at first", read...)
 		unread := slices.Concat(c.shipAged(3*day, "a", "b"), c.ship("a", "b"))
+		live.visit("at first", slices.Concat(read, unread)...)
 		live.start()
-		live.expect("at first", slices.Concat(read, unread)...)
 
 		c.relay(nil)
 		during := c.send(c.mixed(t.size(400, 40))...)
