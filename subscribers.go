@@ -40,6 +40,8 @@ type Subscribers struct {
 	MaxLag time.Duration
 	// List is sorted by name. A subscriber stays on it until an operator removes it.
 	List []Subscriber
+	// OlderRelays names the running relays of 0.8.0, which delete messages without waiting for any subscriber.
+	OlderRelays []string
 }
 
 // A Subscriber is what a producer knows about one of its subscribers, as of that one's last report.
@@ -69,6 +71,9 @@ func (o *Outbox) subscribers(ctx context.Context) (Subscribers, error) {
 	e := o.engine()
 	log, reports, err := o.progress(ctx)
 	s := Subscribers{Enabled: log.Enabled(), MaxLag: log.MaxLag}
+	if err == nil && s.Enabled {
+		s.OlderRelays, err = donelog.OlderRelays(ctx, e, o.db)
+	}
 	if err != nil || len(reports) == 0 {
 		return s, err
 	}
@@ -83,7 +88,7 @@ func (o *Outbox) subscribers(ctx context.Context) (Subscribers, error) {
 	tables := sqlrepair.New(e.SQL(), o.db)
 	for i := range reports {
 		p := &reports[i]
-		one := Subscriber{Name: p.Name, Topics: p.Topics, LastRead: p.Seen, Overrun: cuts[log.Generation].Pos > p.Pos}
+		one := Subscriber{Name: p.Name, Topics: p.Topics, LastRead: p.Seen, Overrun: p.IsOverrun(cuts)}
 		first, err := tables.After(ctx, p.Pos, 1)
 		if len(first) > 0 {
 			one.Lag = max(now.Sub(time.UnixMicro(first[0].At)), 0)

@@ -92,14 +92,16 @@ func (m *mover) copyLog(ctx context.Context) error {
 	if err != nil || !log.Enabled() {
 		return err
 	}
-	if err := donelog.IndexPos(ctx, to.engine, to.box.DB()); err != nil { // it may take longer than a step's timeout
+	if err := donelog.PreparePos(ctx, to.engine, to.box.DB(), 0); err != nil { // it may take longer than a step's timeout
 		return err
 	}
-	if err := m.copyCuts(ctx, log); err != nil {
+	cuts, err := m.copyCuts(ctx, log)
+	if err != nil {
 		return err
 	}
 	log.Generation++
 	for i := range list {
+		list[i].Overrun = list[i].IsOverrun(cuts)
 		if err := m.copyProgress(ctx, list[i], log.Generation); err != nil {
 			return err
 		}
@@ -119,29 +121,29 @@ func (m *mover) copyLog(ctx context.Context) error {
 }
 
 // copyCuts tells the target which of the source's rows it lacks, so that a subscriber that needs them reports a loss.
-func (m *mover) copyCuts(ctx context.Context, log control.Log) error {
+func (m *mover) copyCuts(ctx context.Context, log control.Log) (control.Cuts, error) {
 	from, to := m.from, m.to
 	left, err := get(ctx, from, func(ctx context.Context) (sqlrepair.Place, error) {
 		return from.doneTable().HighestBefore(ctx, from.Since)
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	cuts, err := get(ctx, from, func(ctx context.Context) (control.Cuts, error) {
 		return control.ReadCuts(ctx, from.engine, from.box.DB())
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if left.Pos > cuts[log.Generation].Pos {
 		cuts[log.Generation] = left
 	}
 	for generation, cut := range cuts {
 		if err := to.do(ctx, func(ctx context.Context) error { return control.MarkCut(ctx, to.engine, to.box.DB(), generation, cut) }); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return nil
+	return cuts, nil
 }
 
 // copyProgress lists a subscriber on the target, before its first unread row. So the purge there waits for it.

@@ -29,8 +29,11 @@ func (s *store) hasPosIndex(ctx context.Context, db dialect.DB) (bool, error) {
 	return n > 0, err
 }
 
-// indexPos implements [dialect.SQL.IndexPos].
-func (s *store) indexPos(ctx context.Context, db dialect.DB) error {
+// preparePos implements [dialect.SQL.PreparePos].
+func (s *store) preparePos(ctx context.Context, db dialect.DB, _ int64) error {
+	if has, err := s.hasPosIndex(ctx, db); err != nil || has {
+		return err
+	}
 	return write(ctx, db, func(tx *sql.Tx) error {
 		if err := s.lock(ctx, tx); err != nil {
 			return err

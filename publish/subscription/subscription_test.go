@@ -282,7 +282,7 @@ func TestLaterTopicClosesNoGap(t *testing.T) {
 	check(t, err)
 	newest, err := feed.Seek(ctx, time.Now().Add(time.Hour).UnixMicro())
 	check(t, err)
-	reader, read := feed.Reader([]string{"orders"}, donelog.Place{}, newest), 0
+	reader, read := feed.Reader(donelog.NewCensus([]string{"orders"}, ""), donelog.Place{}, newest), 0
 	readAll := func() {
 		for range 10 {
 			rows, err := reader.Next(ctx)
@@ -295,6 +295,88 @@ func TestLaterTopicClosesNoGap(t *testing.T) {
 	p.exec(`UPDATE outbox_lane SET owner = ''`)
 	if readAll(); read != 100 || reader.Position() != newest {
 		t.Errorf("%d of 100 rows were read, and the position is %v, want %v", read, reader.Position(), newest)
+	}
+}
+
+// restart runs a stopped subscriber again, until it has caught up.
+func (p producer) restart(s *subscriber) {
+	p.t.Helper()
+	s.caughtUp = false
+	stop := p.run(s)
+	defer stop()
+	s.await(p.t, "the subscriber to catch up", func() bool { return s.caughtUp })
+}
+
+func (p producer) purgeAll() {
+	p.t.Helper()
+	_, err := p.Purge(p.t.Context(), 0, 0)
+	check(p.t, err)
+}
+
+func TestDeletesWithoutACut(t *testing.T) {
+	for name, c := range map[string]struct {
+		between func(p producer, s *subscriber)
+		losses  int
+	}{
+		"a purge that ignores subscribers follows ours": {losses: 1, between: func(p producer, _ *subscriber) {
+			p.publish("k", "unread")
+			p.purgeAll()
+			p.exec(`DELETE FROM outbox_done`)
+		}},
+		"a restore brings back an empty log": {between: func(p producer, s *subscriber) {
+			p.purgeAll()
+			p.exec(`CREATE TABLE backup AS SELECT * FROM outbox_receiver`)
+			p.publish("k", "undone")
+			p.restart(s)
+			p.exec(`DELETE FROM outbox_done; DELETE FROM outbox_receiver; INSERT INTO outbox_receiver SELECT * FROM backup`)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				p, s := enabled(t), &subscriber{Keeper: lasting{new(position.Memory)}}
+				p.publish("k", "1", "2")
+				p.restart(s)
+				c.between(p, s)
+				p.publish("k", "last")
+				p.restart(s)
+				if len(s.losses) != c.losses || s.bodies[len(s.bodies)-1] != "last" {
+					t.Errorf("got %q and the losses %+v, want %d", s.bodies, s.losses, c.losses)
+				}
+			})
+		})
+	}
+}
+
+func TestFirstRunBesideARelayThatKeepsNothing(t *testing.T) {
+	for spares, losses := range map[bool]int{false: 1, true: 0} {
+		bubble.Test(t, func(t *testing.T) {
+			p, s := enabled(t), &subscriber{Keeper: lasting{new(position.Memory)}}
+			e := engine.Of(p.Outbox)
+			check(t, control.ReportNoRetention(t.Context(), e, p.DB()))
+			check(t, e.Announce(t.Context(), p.DB(), "relay", time.Hour))
+			check(t, control.Confirm(t.Context(), e, p.DB(), "relay", control.Follower{SparesUnread: spares}))
+			p.restart(s)
+			all, err := p.Subscribers(t.Context())
+			if err != nil || len(s.losses) != losses || len(all.OlderRelays) != losses {
+				t.Errorf("got the losses %+v and the older relays %q (%v), want %d of each", s.losses, all.OlderRelays, err, losses)
+			}
+		})
+	}
+}
+
+func TestSimilarTopicIsLoggedOnce(t *testing.T) {
+	for topic, warnings := range map[string]int{"order": 1, "refunds": 0, "orders": 0} {
+		bubble.Test(t, func(t *testing.T) {
+			p := enabled(t)
+			p.publish("k", "1")
+			p.exec(`UPDATE outbox_done SET topic = '` + topic + `'`)
+			s, stop := p.subscribe("")
+			<-time.After(2 * time.Minute)
+			stop()
+			if got := strings.Count(s.log.String(), "mistyped"); got != warnings {
+				t.Errorf("beside the topic %s, the log has %d warnings, want %d: %s", topic, got, warnings, &s.log)
+			}
+		})
 	}
 }
 

@@ -31,6 +31,8 @@ type Progress struct {
 	Log        string `json:"log"`
 	Generation int    `json:"generation"`
 	sqlrepair.Place
+	// Overrun is set by a move, if the source had purged rows that the subscriber had not read.
+	Overrun bool `json:"overrun,omitempty"`
 	// Seen is the age of the report.
 	Seen time.Duration `json:"-"`
 
@@ -51,6 +53,9 @@ func (p Progress) Report(ctx context.Context, e *engine.Engine, db dialect.DB) e
 	return e.Report(ctx, db, text.Fit(subscriberPrefix+p.Name, longestOwner), string(value), dialect.MaxDelay)
 }
 
+// IsOverrun reports whether a purge has deleted rows that the subscriber had not read.
+func (p Progress) IsOverrun(cuts Cuts) bool { return p.Overrun || cuts[p.Generation].Pos > p.Pos }
+
 // Delete deletes a report that [Log.Subscribers] has returned.
 func (p Progress) Delete(ctx context.Context, e *engine.Engine, db dialect.DB) error {
 	return sqlrepair.New(e.SQL(), db).DeleteReport(ctx, p.owner)
@@ -66,7 +71,7 @@ func (l Log) Subscribers(ctx context.Context, e *engine.Engine, db dialect.DB) (
 		}
 		var p Progress
 		if json.Unmarshal([]byte(r.Text), &p) != nil || p.Generation != l.Generation {
-			p.Place = sqlrepair.Place{}
+			p.Generation, p.Place = l.Generation, sqlrepair.Place{}
 		}
 		if p.Log != "" && p.Log != l.ID {
 			continue

@@ -36,8 +36,12 @@ func Enable(ctx context.Context, e *engine.Engine, db dialect.DB, maxLag time.Du
 		if !old.Enabled() {
 			err = l.refuseUnfit(ctx, state)
 		}
+		var cuts control.Cuts
 		if err == nil {
-			err = IndexPos(ctx, e, db)
+			cuts, err = control.ReadCuts(ctx, e, db)
+		}
+		if err == nil {
+			err = PreparePos(ctx, e, db, cuts[old.Generation].Pos)
 		}
 		if err == nil && !old.Enabled() {
 			err = l.refuseRepeats(ctx)
@@ -64,12 +68,12 @@ func hasPosIndex(ctx context.Context, e *engine.Engine, db dialect.DB) (bool, er
 	return true, nil
 }
 
-// IndexPos gives the done table an index on pos, unless it has one.
-func IndexPos(ctx context.Context, e *engine.Engine, db dialect.DB) error {
-	if indexed, err := hasPosIndex(ctx, e, db); err != nil || indexed {
-		return err
+// PreparePos calls [dialect.SQL.PreparePos], if the engine has it.
+func PreparePos(ctx context.Context, e *engine.Engine, db dialect.DB, above int64) error {
+	if prepare := e.SQL().PreparePos; prepare != nil {
+		return prepare(ctx, db, above)
 	}
-	return e.SQL().IndexPos(ctx, db)
+	return nil
 }
 
 // refuseUnfit refuses a consumer's outbox, and one with a running relay that would ignore the subscribers.
@@ -81,7 +85,7 @@ func (l *Log) refuseUnfit(ctx context.Context, state control.State) error {
 	if state.Handlers.Consumer != "" || slices.ContainsFunc(reports, func(r dialect.Report) bool { return !control.IsProgress(r) }) {
 		return fmt.Errorf("%w: this outbox holds a consumer's incoming messages: name the producer's outbox, with its schema and prefix", engine.ErrNotReady)
 	}
-	older, err := l.relays(ctx, func(f control.Follower, _ bool) bool { return !f.SparesUnread })
+	older, err := OlderRelays(ctx, l.engine, l.db)
 	if err != nil || len(older) == 0 {
 		return err
 	}
@@ -109,7 +113,7 @@ func (l *Log) awaitArchives(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		pending, err := l.relays(ctx, func(f control.Follower, holds bool) bool { return f.Pending(state, holds) })
+		pending, err := relays(ctx, l.engine, l.db, func(f control.Follower, holds bool) bool { return f.Pending(state, holds) })
 		if err != nil || len(pending) == 0 {
 			return err
 		}
@@ -117,17 +121,22 @@ func (l *Log) awaitArchives(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// OlderRelays returns the running relays that know nothing of subscribers.
+func OlderRelays(ctx context.Context, e *engine.Engine, db dialect.DB) ([]string, error) {
+	return relays(ctx, e, db, func(f control.Follower, _ bool) bool { return !f.SparesUnread })
+}
+
 // relays returns the running relays whose confirmations match.
-func (l *Log) relays(ctx context.Context, match func(f control.Follower, holdsLane bool) bool) (owners []string, _ error) {
-	listed, err := l.engine.Relays(ctx, l.db)
+func relays(ctx context.Context, e *engine.Engine, db dialect.DB, match func(f control.Follower, holdsLane bool) bool) (owners []string, _ error) {
+	listed, err := e.Relays(ctx, db)
 	if err != nil {
 		return nil, err
 	}
-	lanes, err := l.engine.ViewLanes(ctx, l.db)
+	lanes, err := e.ViewLanes(ctx, db)
 	if err != nil {
 		return nil, err
 	}
-	followers, err := control.Followers(ctx, l.engine, l.db)
+	followers, err := control.Followers(ctx, e, db)
 	holds := control.Owners(listed, lanes)
 	for _, owner := range slices.Sorted(maps.Keys(holds)) {
 		if f, confirmed := followers[owner]; confirmed && match(f, holds[owner]) {

@@ -3,7 +3,9 @@ package donelog
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -54,6 +56,19 @@ func OpenFeed(ctx context.Context, e *engine.Engine, db dialect.DB) (*Feed, erro
 		f.Unkept = gaps.Unkept
 		return err
 	})
+}
+
+// StillUnkept reports whether a relay has lately kept nothing, and one that ignores subscribers has not left.
+func (f *Feed) StillUnkept(ctx context.Context) (bool, error) {
+	if f.Unkept < f.log.Opened {
+		return false, nil
+	}
+	var followers map[string]control.Follower
+	err := f.log.read(ctx, func(ctx context.Context) (err error) {
+		followers, err = control.Followers(ctx, f.log.engine, f.log.db)
+		return err
+	})
+	return slices.ContainsFunc(slices.Collect(maps.Values(followers)), func(f control.Follower) bool { return !f.SparesUnread }), err
 }
 
 // From is like [Log.From].

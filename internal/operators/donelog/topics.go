@@ -31,24 +31,41 @@ func NewCensus(topics []string, prefix string) *Census {
 // Add takes a page of the span.
 func (c *Census) Add(page []Entry) {
 	for i := 0; i < len(page) && len(c.unseen) > 0; i++ {
-		topic := page[i].Topic
-		if !page[i].Published || topic == c.last {
-			continue
-		}
-		c.last = topic
-		if slices.Contains(c.wanted, topic) {
-			c.see(topic)
-			continue
-		}
-		if len(c.others) <= mostOthers && !slices.Contains(c.others, topic) {
-			c.others = append(c.others, topic)
-		}
-		for _, name := range c.unseen {
-			if c.like[name] == "" && c.mayMean(name, topic) {
-				c.like[name] = topic
-			}
+		if page[i].Published {
+			c.add(page[i].Topic)
 		}
 	}
+}
+
+func (c *Census) add(topic string) {
+	if topic == c.last || len(c.unseen) == 0 {
+		return
+	}
+	c.last = topic
+	if slices.Contains(c.wanted, topic) {
+		c.see(topic)
+		return
+	}
+	if len(c.others) <= mostOthers && !slices.Contains(c.others, topic) {
+		c.others = append(c.others, topic)
+	}
+	for _, name := range c.unseen {
+		if c.like[name] == "" && c.mayMean(name, topic) {
+			c.like[name] = topic
+		}
+	}
+}
+
+// A Doubt is a topic without messages so far, and another with some that may be meant.
+type Doubt struct{ Topic, Similar string }
+
+// Doubts returns the doubts that have arisen since the last call.
+func (c *Census) Doubts() (list []Doubt) {
+	for name, like := range c.like {
+		list = append(list, Doubt{name, like})
+		c.see(name)
+	}
+	return list
 }
 
 func (c *Census) see(topic string) {

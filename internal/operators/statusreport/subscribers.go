@@ -141,11 +141,13 @@ func IfAbandoned(place shell.Place, name string) string {
 	return "if it is abandoned, run " + place.After("subscribers --remove "+shell.Quote(name)).String()
 }
 
-// Warnings says if the subscribers are unknown, or if nobody gets the messages.
+// Warnings says if the subscribers are unknown, if a relay ignores them, or if nobody gets the messages.
 func (s Subscribers) Warnings() []string {
 	switch {
 	case s.Unknown != "":
 		return []string{"the subscribers cannot be read, so their lag is unknown: " + s.Unknown}
+	case len(s.OlderRelays) > 0:
+		return []string{fmt.Sprintf("these relays delete messages without waiting for subscribers: %q: upgrade them", s.OlderRelays)}
 	case s.Unheard:
 		return []string{"the relays publish only to subscribers, and there is none yet: start one before the retention ends, or nobody gets the messages"}
 	}

@@ -110,7 +110,8 @@ func (f *Fixture) subscribe(tables *sqlrepair.Tables) {
 	f.OK(second(tables.LowestSince(ctx, 1)))
 	f.OK(second(tables.HighestBefore(ctx, 1)))
 	f.OK(second(tables.RepeatedPos(ctx)))
-	f.OK(tables.DeleteDone(ctx, 1, 2, 3))
+	f.OK(tables.DeleteDone(ctx, 1, sqlrepair.Place{Pos: 2, At: 3}, 4))
+	f.OK(second(tables.CountBefore(ctx, 1, 9)))
 	f.OK(tables.DeleteReport(ctx, "nobody"))
 }
 
@@ -130,7 +131,7 @@ func (f *Fixture) checkSubscriberGrants(as As) {
 	own := f.Role(as, subscriberRole)
 	feed, err := open(own.DB)
 	f.OK(err)
-	rows, err := feed.Reader([]string{"subscribed"}, donelog.Place{}, donelog.Place{}).Next(ctx)
+	rows, err := feed.Reader(donelog.NewCensus([]string{"subscribed"}, ""), donelog.Place{}, donelog.Place{}).Next(ctx)
 	f.OK(err)
 	f.Is("rows", len(rows), 3)
 	f.OK(second(feed.Resume(ctx, 0, rows[0].Place, 0)))
@@ -158,5 +159,5 @@ func (f *Fixture) checkSubscriberGrants(as As) {
 	f.OK(p.RemoveSubscriber(ctx, "billing"))
 	purged, err := operator.Purge(ctx, 0, 0)
 	f.OK(err)
-	f.Is("purged once the subscriber is removed", purged, 2)
+	f.Is("purged once the subscriber is removed", purged, 3)
 }

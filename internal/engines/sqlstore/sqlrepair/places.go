@@ -93,10 +93,11 @@ func (t *Tables) number(ctx context.Context, read sqlstore.Reader, query string,
 	return n.Int64, err
 }
 
-// DeleteDone deletes the done rows from one time through another whose pos is at most highest.
-func (t *Tables) DeleteDone(ctx context.Context, from, through, highest int64) error {
+// DeleteDone deletes the done rows from a time through a row, in the order of the primary key. It leaves those above highest.
+func (t *Tables) DeleteDone(ctx context.Context, from int64, last Place, highest int64) error {
 	b := t.binds()
-	return t.exec(ctx, "DELETE FROM {done} WHERE done_at >= "+b.time(from)+" AND done_at <= "+b.time(through)+" AND pos + 0 <= "+b.value(highest), b)
+	return t.exec(ctx, "DELETE FROM {done} WHERE done_at >= "+b.time(from)+" AND done_at <= "+b.time(last.At)+
+		" AND (done_at < "+b.time(last.At)+" OR pos + 0 <= "+b.value(last.Pos)+") AND pos + 0 <= "+b.value(highest), b)
 }
 
 // DeleteReport deletes a row of the table of receivers.
