@@ -32,11 +32,11 @@ var moveCarriesSubscribers = Scenario{
 		t.expect("subscribers moved", int(report.Subscribers), 2)
 		stop()
 		c.readAt(to)
-		c.expectPurge("before a subscriber has found the new place", time.Hour, len(read))
+		c.expectPurge("before a subscriber has found the new place", time.Hour, len(read)-1) // the row at its position stays
 		after := slices.Concat(waiting, c.ship("a", "b"))
 		live.visit("after a move", after...)
 		slow.visit("after a move", slices.Concat(unread, after)...)
-		c.expectPurge("once all have read", time.Hour, 3)
+		c.expectPurge("once all have read", time.Hour, 1+3)
 	},
 }
 

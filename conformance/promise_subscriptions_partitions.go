@@ -34,7 +34,7 @@ var subscriberOutlastsPartitions = Scenario{
 		during = append(during, c.send(c.mixed(20)...)...)
 		live.expect("after partitioning", during...)
 		t.awaitEmpty()
-		c.expectPurge("after partitioning", time.Hour, len(read))
+		c.expectPurge("after partitioning", time.Hour, len(read)-1) // the row at the slow position stays
 		slow.visit("after partitioning", slices.Concat(unread, during)...)
 	},
 }

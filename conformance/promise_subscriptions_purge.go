@@ -25,9 +25,9 @@ var purgeAwaitsSlowest = Scenario{
 		}
 
 		c.expectPurge("within the retention", 8*time.Hour, 0)
-		c.expectPurge("while a subscriber is behind", time.Hour, len(read))
+		c.expectPurge("while a subscriber is behind", time.Hour, len(read)-1) // the row at its position stays
 		slow.visit("after a purge", unread...)
-		c.expectPurge("once all have read", time.Hour, 3)
+		c.expectPurge("once all have read", time.Hour, 1+3)
 		t.pass(0)
 		c.expectPurge("without a retention", 0, 1)
 		slow.visit("after the log was empty", c.ship("a", "b")...)
@@ -83,7 +83,7 @@ var removedHoldsNothing = Scenario{
 		m := c.member("billing", orders)
 		m.visit("at first", c.shipAged(5*time.Hour, "a")...)
 		lost := c.shipAged(3*time.Hour, "a", "b")
-		c.expectPurge("before the removal", time.Hour, 1)
+		c.expectPurge("before the removal", time.Hour, 0)
 
 		operator, err := t.operator.As("Zoë", "")
 		t.must(err, "name an operator")
@@ -94,7 +94,7 @@ var removedHoldsNothing = Scenario{
 		if len(audit) != 1 || audit[0].Action != outbox.ActionRemoveSubscriber || audit[0].Who != "Zoë" || !strings.Contains(audit[0].Selection, m.Name) {
 			t.error("the audit log has %+v, want one removal of %s", audit, m.Name)
 		}
-		c.expectPurge("after the removal", time.Hour, len(lost))
+		c.expectPurge("after the removal", time.Hour, 1+len(lost))
 
 		m.losses++
 		m.visit("after its removal", c.ship("a", "b")...)

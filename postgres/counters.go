@@ -37,6 +37,9 @@ func counters(version int, highestSeq string) []counter {
 	return list
 }
 
+// lastValueSQL precedes the name of a sequence, as the server has quoted it.
+const lastValueSQL = `SELECT last_value - (NOT is_called)::int FROM `
+
 const setCounterSQL = `SELECT setval($1::text::regclass, $2::bigint)`
 
 // reading is the state of a counter.
@@ -70,7 +73,7 @@ func (s *store) read(ctx context.Context, on querier, c counter) (r reading, err
 	if err != nil {
 		return r, err
 	}
-	_, err = query1(ctx, on, []any{&r.last}, "SELECT last_value - (NOT is_called)::int FROM "+r.sequence)
+	_, err = query1(ctx, on, []any{&r.last}, lastValueSQL+r.sequence)
 	return r, err
 }
 

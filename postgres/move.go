@@ -69,7 +69,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 			var sequence string
 			_, err = query1(ctx, db, []any{&sequence}, "SELECT pg_get_serial_sequence($1::text, 'seq')", s.name("{ready}"))
 			if err == nil {
-				_, err = query1(ctx, db, []any{&last}, "SELECT last_value - (NOT is_called)::int FROM "+sequence)
+				_, err = query1(ctx, db, []any{&last}, lastValueSQL+sequence)
 			}
 			return last, err
 		},

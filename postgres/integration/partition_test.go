@@ -277,3 +277,19 @@ func TestPartitionsSpareUnread(t *testing.T) {
 		enginetest.DropSparesUnread(&f.Fixture)
 	})
 }
+
+// TestEnableChecksTheCounter restarts the counter of pos, as a partitioning by 0.8.0 has done.
+func TestEnableChecksTheCounter(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		ctx, box := f.Context(), f.Box(f.DB)
+		f.done(`now() - interval '3 days'`, 3)
+		f.OK(box.EnableSubscribers(ctx, 0))
+		f.Exec(`ALTER TABLE {done} ALTER COLUMN pos RESTART`)
+		f.Says(box.EnableSubscribers(ctx, 0), "has started again")
+		_, err := box.Purge(ctx, 0, 0)
+		f.OK(err)
+		f.OK(box.EnableSubscribers(ctx, 0))
+		f.done(`now()`, 1)
+		f.Is("the next pos", f.Count(`SELECT pos FROM {done}`), 4)
+	})
+}

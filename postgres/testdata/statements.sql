@@ -1606,8 +1606,10 @@ SELECT EXISTS (
 -- indexPos --
 CREATE INDEX ON "Odd ""x"""."order_done" (pos)
 
--- posBehind --
-SELECT nextval(pg_get_serial_sequence($1::text, 'pos')) <= coalesce((SELECT max(pos) FROM "Odd ""x"""."order_done"), 0)
+-- posCounter --
+SELECT s.name, coalesce((SELECT max(pos) FROM "Odd ""x"""."order_done"), 0)
+FROM pg_get_serial_sequence($1::text, 'pos') AS s (name)
+WHERE has_sequence_privilege(s.name, 'SELECT')
 
 -- lastPos --
 SELECT pos FROM "Odd ""x"""."order_done", generate_subscripts('{1}'::int[], 1) ORDER BY pos DESC LIMIT 1

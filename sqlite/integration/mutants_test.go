@@ -100,8 +100,8 @@ var mutants = []mutant{
 	{"no look back", feed, "r.Place, err = f.Seek(ctx, since)", "if $on { since = from.At + 1 }; $old", "Subscription/ProducerGoesBack"},
 	{"a number is a place", feed, "same := generation == f.Generation", "$old; if $on { r.Place = row; return r, nil }", "Restore/SubscribersGoOn Subscription/ProducerGoesBack"},
 
-	{"a purge spares nothing", unread, "return pos > u.slowest", "$old && !$on", "Subscription/ClockSetBack Subscription/NoRetentionMissesNothing Subscription/PurgeAwaitsTheSlowest"},
-	{"a purge awaits one subscriber", unread, "u.slowest = min(u.slowest, subscribers[i].Pos)", "$old; if $on { u.slowest = subscribers[i].Pos }", "Subscription/PurgeAwaitsTheSlowest"},
+	{"a purge spares nothing", unread, "return pos >= u.from", "$old && !$on", "Subscription/ClockSetBack Subscription/NoRetentionMissesNothing Subscription/PurgeAwaitsTheSlowest"},
+	{"a purge awaits one subscriber", unread, "rows, err := u.tables.After(ctx, slowest-1, 2)", "if $on { slowest = subscribers[len(subscribers)-1].Pos }; $old", "Subscription/PurgeAwaitsTheSlowest"},
 	{"no cap", unread, "u.now.Sub(time.UnixMicro(at)) < u.MaxLag", "($old || $on)", "Subscription/OverrunIsACountedLoss"},
 	{"the cap shortens the retention", purge, "return &Purge{", "if $on { age = min(age, 7*24*time.Hour) }; $old", "Subscription/OverrunIsACountedLoss"},
 	{"days go unread", unread, "func (u *unread) cutDays(ctx context.Context, age time.Duration) (time.Duration, error) {", "$old if $on { u.MaxLag = 0 };", "Subscription/DroppedDaysSpareUnread"},

@@ -303,7 +303,10 @@ SELECT MAX(d.pos + 0) FROM [shop].[outbox_done] d WHERE d.done_at < CAST(DATEADD
 SELECT MAX(r.pos) FROM (SELECT d.pos FROM [shop].[outbox_done] d GROUP BY d.pos HAVING COUNT(*) > 1) r
 
 -- repair --
-DELETE FROM [shop].[outbox_done] WHERE done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at <= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND pos + 0 <= @p3
+DELETE FROM [shop].[outbox_done] WHERE done_at >= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND done_at <= CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND (done_at < CAST(DATEADD(microsecond, CAST(@p3 % 1000000 AS int), DATEADD(second, CAST(@p3 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p3 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) OR pos + 0 <= @p4) AND pos + 0 <= @p5
+
+-- repair --
+SELECT COUNT(*) FROM (SELECT TOP (9) d.pos FROM [shop].[outbox_done] d WHERE d.done_at < CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) ORDER BY d.done_at) c
 
 -- repair --
 DELETE FROM [shop].[outbox_receiver] WHERE owner = @p1

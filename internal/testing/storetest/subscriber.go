@@ -13,6 +13,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/operators/donelog"
+	"github.com/outbox-suite/outbox/publish/subscription"
+	"github.com/outbox-suite/outbox/receive"
 )
 
 // subscriberRole is not among the conformance suite's roles.
@@ -115,6 +117,11 @@ func (f *Fixture) subscribe(tables *sqlrepair.Tables) {
 	f.OK(tables.DeleteReport(ctx, "nobody"))
 }
 
+// nameless is a sink that a source never reaches.
+type nameless struct{ receive.Sink }
+
+func (nameless) Consumer() string { return "" }
+
 // checkSubscriberGrants checks that a subscriber's role suffices and allows nothing else, and that the other roles can do their part.
 func (f *Fixture) checkSubscriberGrants(as As) {
 	ctx := f.Context()
@@ -128,6 +135,9 @@ func (f *Fixture) checkSubscriberGrants(as As) {
 
 	open := func(db *sql.DB) (*donelog.Feed, error) { return donelog.OpenFeed(ctx, engine.Of(f.Box(db)), db) }
 	f.Says(second(open(f.Role(as, conformance.Relay).DB)), "the user lacks", "--subscriber-role")
+	source, err := subscription.NewSource(f.Box(f.Role(as, conformance.Consumer).DB), subscription.SourceConfig{Topics: []string{"subscribed"}, Name: "billing"})
+	f.OK(err)
+	f.Says(source.Receive(ctx, nameless{}), "--subscriber-role")
 	own := f.Role(as, subscriberRole)
 	feed, err := open(own.DB)
 	f.OK(err)
