@@ -113,7 +113,7 @@ func (f *Fixture) subscribe(tables *sqlrepair.Tables) {
 	f.OK(second(tables.HighestBefore(ctx, 1)))
 	f.OK(second(tables.RepeatedPos(ctx)))
 	f.OK(tables.DeleteDone(ctx, 1, sqlrepair.Place{Pos: 2, At: 3}, 4))
-	f.OK(second(tables.CountBefore(ctx, 1, 9)))
+	f.OK(second(tables.CountBefore(ctx, sqlrepair.Place{Pos: 1, At: 2}, 9)))
 	f.OK(tables.DeleteReport(ctx, "nobody"))
 }
 

@@ -50,10 +50,11 @@ func (t *Tables) CountAfter(ctx context.Context, pos int64, limit int) (int64, e
 	return t.number(ctx, t.e.Ordered, "SELECT COUNT(*) FROM ("+rows+") c", b)
 }
 
-// CountBefore counts the done rows that were settled before a time, up to limit.
-func (t *Tables) CountBefore(ctx context.Context, before int64, limit int) (int64, error) {
+// CountBefore counts the done rows before a place, in the order of the primary key, up to limit.
+func (t *Tables) CountBefore(ctx context.Context, end Place, limit int) (int64, error) {
 	b := t.binds()
-	rows := t.limited("d.pos FROM {done} d WHERE d.done_at < "+b.time(before)+" ORDER BY d.done_at", limit)
+	rows := t.limited("d.pos FROM {done} d WHERE d.done_at <= "+b.time(end.At)+
+		" AND (d.done_at < "+b.time(end.At)+" OR d.pos + 0 < "+b.value(end.Pos)+") ORDER BY d.done_at", limit)
 	return t.number(ctx, t.e.Ordered, "SELECT COUNT(*) FROM ("+rows+") c", b)
 }
 
