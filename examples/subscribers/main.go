@@ -46,7 +46,7 @@ func main() {
 
 // run places an order, and prints what the subscribers have made of it.
 func run(ctx context.Context, out io.Writer, ordersDSN, billingDSN, warehouseDSN string) {
-	ordersDB, billingDB, warehouseDB := open(ordersDSN), open(billingDSN), open(warehouseDSN)
+	ordersDB, billingDB, warehouseDB := open(ordersDSN), open(billingDSN), open(warehouseDSN) //nolint:contextcheck // Open does no I/O
 	defer func() { check(cmp.Or(ordersDB.Close(), billingDB.Close(), warehouseDB.Close())) }()
 	orders, r := newOrders(ctx, ordersDB)
 	billing := newBilling(ctx, billingDB, ordersDB)

@@ -66,8 +66,6 @@ func (f *Fixture) pollCalls(tables *sqlrepair.Tables, pos int64) map[string]func
 
 // testSubscriberCost checks that a poll costs the same, however many rows come before and after it. The session has
 // planned its statements while the table was empty.
-//
-//nolint:contextcheck // the fixture has the context
 func testSubscriberCost(f *Fixture) {
 	if !f.enableSubscribers() {
 		return
