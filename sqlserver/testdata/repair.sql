@@ -276,7 +276,7 @@ SELECT TOP (9) d.id, d.lane, d.replay, d.seq, d.revision, d.topic, d.type, d.[ke
 SELECT MAX(d.pos) FROM [shop].[outbox_done] d
 
 -- repair --
-SELECT TOP (20) t.pos, t.lane, t.outcome, t.topic, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), t.done_at), t.id, t.seq, t.replay, t.revision, t.attempts, t.type, t.[key], t.key_hash, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), t.created_at), t.content_type, t.headers, CASE WHEN t.payload IS NULL THEN 0 ELSE 1 END, CASE WHEN t.topic IN (@p1, @p2) THEN t.payload END FROM [shop].[outbox_done] t WHERE t.pos > @p3 ORDER BY t.pos
+SELECT TOP (20) t.pos, t.lane, t.outcome, t.topic, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), t.done_at), t.id, COALESCE(t.seq, 0), t.replay, COALESCE(t.revision, 0), t.attempts, t.type, t.[key], CASE WHEN t.key_hash IS NULL THEN 0 ELSE 1 END, DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), t.created_at), t.content_type, t.headers, CASE WHEN t.payload IS NULL THEN 0 ELSE 1 END, CASE WHEN t.topic IN (@p1, @p2) THEN t.payload END FROM [shop].[outbox_done] t WHERE t.pos > @p3 ORDER BY t.pos
 
 -- repair --
 SELECT d.pos FROM [shop].[outbox_done] d WHERE d.pos >= @p1 AND d.pos <= @p2 UNION ALL SELECT d.pos FROM [shop].[outbox_done] d WHERE d.pos >= @p3 AND d.pos <= @p4

@@ -49,7 +49,7 @@ func (f *Fixture) pollCalls(tables *sqlrepair.Tables, pos int64) map[string]func
 	return map[string]func() error{
 		"the last pos": func() error { return second(tables.LastPos(ctx)) },
 		"a batch": in(func(p sqlrepair.Poll) error {
-			_, _, err := p.Rows(ctx, pos, []string{"a", "b"}, dialect.Limit{Rows: 20, Bytes: 1 << 20})
+			_, _, err := p.Rows(ctx, nil, pos, []string{"a", "b"}, dialect.Limit{Rows: 20, Bytes: 1 << 20})
 			return err
 		}),
 		"two gaps": in(func(p sqlrepair.Poll) error {
