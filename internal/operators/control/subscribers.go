@@ -15,7 +15,7 @@ import (
 )
 
 // A subscriber reports to the producer's table of receivers. That is the only table that it may write, so it
-// cannot change a control, or hold a lock that a producer or a relay needs.
+// cannot change a message or a control.
 
 // subscriberPrefix begins the owner of a subscriber's report.
 const subscriberPrefix = "outbox.subscriber "
