@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 	"github.com/outbox-suite/outbox/publish/subscription"
@@ -184,7 +185,7 @@ func (m *member) expect(when string, messages ...outbox.Message) {
 // checkEffects checks that each key's effects are the first of those that are due, and counts them.
 func (m *member) checkEffects(when string) int {
 	t := m.c.t
-	effects, err := sqlstore.Query(t.ctx, m.box.DB(), func(s *step) []any { return []any{&s.Key, &s.Step} },
+	effects, err := sqlstore.List(t.ctx, m.box.DB(), engine.Of(m.box).SQL().Read, func(s *step) []any { return []any{&s.Key, &s.Step} },
 		"SELECT k, step FROM "+m.Effects+" ORDER BY k, nth")
 	t.must(err, "read the effects")
 	got := make(map[int][]int)

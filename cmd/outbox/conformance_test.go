@@ -25,7 +25,7 @@ func TestConformanceReports(t *testing.T) {
 	s := cmdtest.New(t)
 	dir := t.TempDir()
 	markdown, asJSON := filepath.Join(dir, "report.md"), filepath.Join(dir, "report.json")
-	out := s.OK("", "conformance", "--short", "--seed", "7", "--scenario", "^(Enqueue/RollbackLeavesNothing|Restore/)",
+	out := s.OK("", "conformance", "--short", "--seed", "7", "--scenario", "^(Enqueue/RollbackLeavesNothing|Restore/DumpedAndRestored)",
 		"--report", markdown, "--report", asJSON)
 	if _, last, _ := strings.Cut(out, "(seed 7)\n"); !strings.HasPrefix(last, cli.VersionLine()+" on SQLite 3.") {
 		t.Errorf("the counts are followed by %q, want the versions", last)

@@ -129,15 +129,16 @@ func checkPurgeWaits(t *testing.T, s *cmdtest.Shell) {
 		t.Errorf("got %+v, want a state, 3 unread messages, a lag and both topics", got)
 	}
 	hides(t, s.Says(cli.ExitOK, "purge --older-than 1h --dry-run", "0 messages"), "billing")
-	s.Says(cli.ExitOK, "purge --older-than 0 --dry-run", "2 messages would be purged", `for the subscribers "billing"`)
-	printsJSON(s, "purge --older-than 0 --dry-run", `{"would_be_purged": 2, "kept_for": ["billing"]}`)
-	s.Says(cli.ExitOK, "purge --older-than 0", "2 messages purged", `until they are 168h0m0s old, for the subscribers "billing"`)
+	// The row at a lagging subscriber's position stays too.
+	s.Says(cli.ExitOK, "purge --older-than 0 --dry-run", "1 message would be purged", `for the subscribers "billing"`)
+	printsJSON(s, "purge --older-than 0 --dry-run", `{"would_be_purged": 1, "kept_for": ["billing"]}`)
+	s.Says(cli.ExitOK, "purge --older-than 0", "1 message purged", `until they are 168h0m0s old, for the subscribers "billing"`)
 	printsJSON(s, "purge --older-than 0", `{"purged": 0, "kept_for": ["billing"]}`)
 
 	s.Says(cli.ExitUsage, "subscribers --remove biling", `this outbox has "billing"`, `did you mean "billing"?`)
 	s.Says(cli.ExitOK, "subscribers --remove billing --by ann --reason retired", `subscriber "billing" is removed`)
 	s.Says(cli.ExitOK, "audit", "ann remove subscriber", "billing", "retired")
-	prints(s, "purge --older-than 0", "3 messages purged")
+	prints(s, "purge --older-than 0", "4 messages purged")
 }
 
 func TestPurgePassesASubscriberBeyondTheMaxLag(t *testing.T) {

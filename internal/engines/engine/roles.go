@@ -41,6 +41,9 @@ const probeTimeout = 3 * time.Second
 func (e *Engine) Require(ctx context.Context, db dialect.DB, roles ...Role) error {
 	g := e.guard
 	if err := g.requireNewest(ctx, db); err != nil || e.Granter == nil {
+		if e.Granter != nil && errors.Is(err, ErrNotReady) && isGuest(roles) { // the server may hide the tables from this user
+			return fmt.Errorf("%w; the grants must name this user as --%s-role", err, roles[0])
+		}
 		return err
 	}
 	for _, role := range roles {
@@ -57,10 +60,15 @@ func (e *Engine) Require(ctx context.Context, db dialect.DB, roles ...Role) erro
 	return nil
 }
 
+// isGuest reports whether the roles are those of another service, which --role does not grant.
+func isGuest(roles []Role) bool {
+	return slices.Contains(roles, Reader) || slices.Contains(roles, Subscriber)
+}
+
 // roleFlags says which flags of the grants give a user the roles.
 func roleFlags(roles []Role) string {
 	switch {
-	case slices.Contains(roles, Reader), slices.Contains(roles, Subscriber):
+	case isGuest(roles):
 		return fmt.Sprintf("the same role flags as before, and with this user as --%s-role", roles[0])
 	case slices.Contains(roles, Operator) && len(roles) > 1: // the earlier flags may have given the operator's role to a user of its own
 		return "this user as --role, because the command needs the operator's role and the service's"
