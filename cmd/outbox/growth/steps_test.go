@@ -141,7 +141,7 @@ var steps = []step{
 
 	{need: linear, line: "subscribers --prefix moved --enable", analyze: true, says: `are enabled`}, // may build an index
 	{need: linear, line: "enqueue --prefix moved", input: news.messages, says: `\b$N\b`},
-	{need: linear, line: "relay --prefix moved --publish subscribers: --until-empty --batch 100", analyze: true},
+	{need: linear, line: "relay --prefix moved --publish subscribers: --take-over database --until-empty --batch 100", analyze: true},
 	{need: linear, line: "receive --prefix billing --from $DSN#prefix=moved&topics=news --http 127.0.0.1:0", analyze: true, visit: caughtUp, says: `stored=$N\b`},
 	{need: linear, line: "subscribers --prefix moved", says: `billing`},
 	{need: linear, line: "subscribers --prefix moved --remove billing", says: `is removed`},
