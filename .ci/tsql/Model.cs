@@ -23,6 +23,7 @@ class Model
         foreach (var role in new[] { "producer", "relay", "operator", "consumer" })
             model.AddObjects($"CREATE ROLE outbox_{role}");
         model.AddObjects("CREATE ROLE billing"); // the reader in the recorded grants
+        model.AddObjects("CREATE ROLE warehouse"); // the subscriber
         var statements = sections.SelectMany(s => s.Batches()).SelectMany(b => b.Statements).ToList();
         var additions = statements.OfType<AlterTableAddTableElementStatement>().ToList();
         foreach (var section in sections)
