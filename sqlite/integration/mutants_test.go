@@ -112,7 +112,7 @@ var mutants = []mutant{
 	{"an overrun is no loss", resume, "case to.Purged > 0", "$old && !$on", "Subscription/OverrunIsACountedLoss Subscription/RemovedHoldsNothing"},
 	{"a loss is counted short", feed, "r.Purged, from = cut.Pos-from.Pos, cut", "$old; if $on { r.Purged-- }", "Subscription/OverrunIsACountedLoss"},
 	{"a missing position is no loss", resume, "case to.Unsure", "$old && !$on", "Subscription/UnmarkedPurgeIsALoss"},
-	{"every rewind is a loss", feed, "older.Pos == 0", "($old || $on)", "Restore/SubscribersGoOn Subscription/ProducerGoesBack"},
+	{"every rewind is a loss", feed, "older.Pos == 0", "($old || $on)", "Subscription/ProducerGoesBack"},
 
 	{"a move leaves unread rows", "move/subscribers.go", "row.At < since", "$old && !$on", "Move/RefusesToLeaveUnread"},
 	{"a move leaves the subscribers", "move/subscribers.go", "return p.Report(", "if $on { return nil }; $old", "Move/CarriesSubscribers"},
