@@ -43,7 +43,7 @@ type childWith struct {
 	stopAt point
 	// source replaces Target.Source for a child that connects through a proxy.
 	source string
-	// slowSettles is the longest time for which some settles stay open.
+	// slowSettles delays some settles, by up to that long.
 	slowSettles time.Duration
 	// If move, catchUp or member is set, the child runs that instead of a relay. If produce is set, it is a producer.
 	member  *membership

@@ -34,7 +34,7 @@ type childSpec struct {
 	Tables dialect.Tables
 	Config relay.Config
 	StopAt point
-	// SlowSettles is the longest time for which some settles stay open.
+	// SlowSettles delays some settles, by up to that long.
 	SlowSettles time.Duration `json:",omitempty"`
 	// Produce makes the child a producer instead of a relay.
 	Produce *production `json:",omitempty"`

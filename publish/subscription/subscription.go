@@ -80,7 +80,7 @@ var (
 )
 
 // NewSource returns a source that reads the producer's outbox. That needs only the right schema and prefix. NewSource
-// checks cfg and does no I/O. The caller closes the producer's pool, of which a source uses up to two connections.
+// checks cfg and does no I/O. A source uses up to two connections of the producer's pool, and does not close it.
 func NewSource(producer *outbox.Outbox, cfg SourceConfig) (*Source, error) {
 	if producer == nil {
 		return nil, fmt.Errorf("new subscription: %w: the producer's outbox is required", outbox.ErrInvalid)

@@ -19,7 +19,7 @@ const logName = "log"
 type Log struct {
 	// ID tells the log from all others. A move and a restore keep it.
 	ID string `json:"id"`
-	// Generation counts the moves, each of which numbers the rows anew.
+	// Generation counts the moves. Each move renumbers the rows.
 	Generation int `json:"generation"`
 	// MaxLag is the age up to which a purge spares unread rows.
 	MaxLag time.Duration `json:"max_lag"`

@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
-// subscribers returns subscribers for which the purge waits ten hours.
+// subscribers returns a report of list, with a MaxLag of ten hours.
 func subscribers(list ...outbox.Subscriber) statusreport.Subscribers {
 	return statusreport.Subscribers{Subscribers: outbox.Subscribers{Enabled: true, MaxLag: 10 * time.Hour, List: list}}
 }
