@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,7 +25,9 @@ func newGate(ctx context.Context, t *testing.T, o *outbox.Outbox) *hold.Gate {
 			t.Error(err)
 		}
 	})
-	go func() {
+	var reports sync.WaitGroup
+	t.Cleanup(reports.Wait) // a report may be sleeping for SQLite's lock, and time stops when the test ends
+	reports.Go(func() {
 		for {
 			select {
 			case <-ctx.Done():
@@ -33,7 +36,7 @@ func newGate(ctx context.Context, t *testing.T, o *outbox.Outbox) *hold.Gate {
 				g.Report(ctx)
 			}
 		}
-	}()
+	})
 	return g
 }
 
