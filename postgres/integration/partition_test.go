@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
@@ -190,6 +191,22 @@ func TestPartitionsDoNotWait(t *testing.T) {
 		kept, err := p.KeepPartitions(t.Context(), f.DB, time.Hour)
 		f.OK(err)
 		f.Is("dropped once the reader has gone", kept.Dropped, 1)
+	})
+}
+
+// Partitioning gives done another counter, between the statement that finds the counter and the one that reads it.
+func TestInspectOutlastsPartitioning(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		partitioned := false
+		db := sqlhook.Open(f.DB, sqlhook.Hooks{Before: func(s sqlhook.Statement) (err error) {
+			if strings.HasSuffix(s.SQL, "_done_pos_seq") && !partitioned {
+				partitioned, err = f.Store.(dialect.Partitioner).PartitionDone(t.Context(), f.DB)
+			}
+			return err
+		}})
+		defer db.Close()
+		f.Is("problems", f.inspectThrough(db).Problems, "[]")
+		f.Is("partitioned meanwhile", partitioned, true)
 	})
 }
 
