@@ -30,6 +30,7 @@ func (r *Relay) publish(ctx context.Context, timeout time.Duration, late error, 
 	defer cancel()
 	done := make(chan []error, 1)
 	go func() {
+		growStack(0)
 		defer func() {
 			if p := recover(); p != nil {
 				done <- all(len(messages), &PanicError{Value: p, Stack: debug.Stack()})
@@ -60,6 +61,14 @@ func (r *Relay) publish(ctx context.Context, timeout time.Duration, late error, 
 		}
 	}
 	return errs
+}
+
+// growStack gives a new goroutine the stack that a driver needs. Growing it later, and in steps, moves every frame each time.
+//
+//go:noinline
+func growStack(i int) byte {
+	var frame [12 << 10]byte
+	return frame[i]
 }
 
 // onePerMessage turns a publisher's results for n messages into exactly n.

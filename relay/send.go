@@ -104,18 +104,17 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 			continue
 		}
 		for _, q := range h.window.Queues() {
-			mayWin := next == nil || q.Flow == next.Flow || q.Flow.First()
-			if !mayWin || !d.mayStart(h, q) {
+			first := q.Flow.First() // the flow has no call, and has not used more than its share of the publisher's time
+			// A lane that has had its turn gets only the calls that no other lane of the flow can use.
+			wins := first || next == nil || q.Flow == next.Flow && d.turns.overtime(h) < d.turns.overtime(lane)
+			if !wins || !d.mayStart(h, q) {
 				continue
 			}
-			if q.Flow.First() { // the flow has no call, and has not used more than its share of the publisher's time
+			if first {
 				return h, q
 			}
-			// A lane that has had its turn gets only the calls that no other lane of the flow can use.
-			if next == nil || q.Flow == next.Flow && d.turns.overtime(h) < d.turns.overtime(lane) {
-				lane = h
-				next = q
-			}
+			lane = h
+			next = q
 		}
 	}
 	return lane, next
@@ -126,7 +125,8 @@ func (d *driver) mayStart(h *hold, q *window.Queue) bool {
 	if q.Kind == window.Suspect || q.Kind == window.Unsent { // a suspect goes alone, and an unsent message fails without a call
 		return false
 	}
-	return d.mayTry(h, q) && d.flowHasRoom(h, q) && !d.batches.awaitsBatch(h, q)
+	// A busy relay asks about every queue after each call. The flows are few, and mostly have the answer.
+	return q.Len() > 0 && d.flowHasRoom(h, q) && d.mayTry(h, q) && !d.batches.awaitsBatch(h, q)
 }
 
 // mayTry reports whether the first message of a queue may be tried now, if there is a call for it.
