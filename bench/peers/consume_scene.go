@@ -24,6 +24,9 @@ func (s scene) String() string { return s.name }
 var scenes = []scene{
 	{name: "service", source: serviceSource, kinds: serviceKinds, instances: 2},
 	{name: "failing", source: serviceSource, kinds: serviceKinds, instances: 2, fail: 100},
+	{name: "hot-key", source: serviceSource.OneKey(), kinds: serviceKinds, instances: 2},
+	{name: "small", source: sourceOf(100), kinds: serviceKinds, instances: 2},
+	{name: "large", source: sourceOf(100 << 10), kinds: serviceKinds, instances: 2},
 	{name: "own-rows", source: source, kinds: oneKind, instances: 1},
 	{name: "shared-rows", source: source, kinds: oneKind, instances: 1, sharedRows: true},
 	{name: "distant", source: source, kinds: oneKind, instances: 1, distant: true},
@@ -37,10 +40,15 @@ type kind struct {
 }
 
 var (
-	serviceSource = trial.NewSource(outbox.Message{Topic: "t", Key: "k"}, 1, 1024)
+	serviceSource = sourceOf(1 << 10)
 	serviceKinds  = []kind{{"placed", 50, 4}, {"paid", 25, 3}, {"shipped", 15, 3}, {"changed", 7, 5}, {"refunded", 3, 5}}
 	oneKind       = []kind{{"x", 100, 1}}
 )
+
+// sourceOf returns a source of payloads of that size.
+func sourceOf(size int) *trial.Source {
+	return trial.NewSource(outbox.Message{Topic: "t", Key: "k"}, 1, size)
+}
 
 // kindOf returns the type of message n. It is independent of the key.
 func (s scene) kindOf(n int) kind {

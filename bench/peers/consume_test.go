@@ -73,6 +73,7 @@ func TestConsumers(t *testing.T) {
 		for _, c := range []struct{ workload, args, want string }{
 			{"own-rows", "-measures drain,latency,memory -messages 500 -fail 7 -duration 20ms", "500 in table"},
 			{"failing", "-measures steady,statements -messages 50 -duration 20ms -only ours-no-retention,ours-batch,loop-workers", "statements, 50/s, failing"},
+			{"hot-key,small,large", "-measures drain -messages 50 -fail 7 -only ours,loop-workers", "drain, large"},
 			{"shared-rows", "-measures drain -messages 50", "drain, shared-rows"},
 			{"distant", "-measures drain -messages 50 -only ours-shared,loop-workers", "(1 ×)"},
 		} {
@@ -85,6 +86,28 @@ func TestConsumers(t *testing.T) {
 			})
 		}
 	})
+}
+
+func TestWorkloadsHaveTheirSizesAndKeys(t *testing.T) {
+	for name, want := range map[string]struct {
+		size   int
+		oneKey bool
+	}{"service": {1024, false}, "hot-key": {1024, true}, "small": {100, false}, "large": {102400, false}} {
+		chosen, err := choose(scenes, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		keys := map[string]bool{}
+		for _, m := range chosen[0].source.Messages(1e6, 20) {
+			keys[m.Key] = true
+			if len(m.Payload) != want.size {
+				t.Errorf("%s: got %d bytes, want %d", name, len(m.Payload), want.size)
+			}
+		}
+		if (len(keys) == 1) != want.oneKey {
+			t.Errorf("%s: got %d keys", name, len(keys))
+		}
+	}
 }
 
 func TestTallyCountsEveryStatement(t *testing.T) {

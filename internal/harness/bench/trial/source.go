@@ -15,7 +15,7 @@ import (
 	"github.com/outbox-suite/outbox"
 )
 
-// Keys is the number of keys that a [Source] uses.
+// Keys is the number of keys that a new [Source] uses.
 const Keys = 1000
 
 // A Source makes the same messages for every contender.
@@ -23,6 +23,7 @@ type Source struct {
 	like  outbox.Message
 	seed  uint64
 	size  int
+	keys  int
 	noise []byte
 }
 
@@ -35,14 +36,21 @@ func NewSource(like outbox.Message, seed uint64, size int) *Source {
 	for i := range noise {
 		noise[i] = letters[random.IntN(len(letters))]
 	}
-	return &Source{like, seed, size, noise}
+	return &Source{like, seed, size, Keys, noise}
+}
+
+// OneKey returns a copy of s whose messages all have key number 0.
+func (s *Source) OneKey() *Source {
+	hot := *s
+	hot.keys = 1
+	return &hot
 }
 
 // Message returns message n, with a new id and a random key. Its payload is JSON, because River takes
 // nothing else: k is the key's number, n the message's, and p is padding.
 func (s *Source) Message(n int) outbox.Message {
 	random := rand.New(rand.NewPCG(s.seed, uint64(n))) //nolint:gosec // any seed will do
-	m, k := s.like, random.IntN(Keys)
+	m, k := s.like, random.IntN(s.keys)
 	m.ID, m.Key = uuid.Must(uuid.NewV7()), m.Key+strconv.Itoa(k)
 	m.Payload = fmt.Appendf(make([]byte, 0, s.size), `{"k":%d,"n":%d,"p":"`, k, n)
 	padding := s.noise[random.IntN(len(s.noise)-s.size):][:s.size-len(m.Payload)-len(`"}`)]
