@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"runtime/pprof"
 	"slices"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -45,7 +46,14 @@ func runConsumers(ctx context.Context, s *session, natsURL string) error {
 	if err != nil {
 		return fmt.Errorf("consumers on this engine: %w", err)
 	}
-	chosen, err := choose(consumerMeasures, cmp.Or(s.which, "drain,steady,statements,latency"))
+	usual := "drain,steady,statements,latency"
+	if s.engine == sqliteEngine {
+		usual = "drain,steady,latency"
+		if strings.Contains(s.which, "statements") || slices.ContainsFunc(s.scenes, func(s scene) bool { return s.distant }) {
+			return errors.New("the measure statements and the workload distant need a database server: give -dsn postgres://… or mysql://…")
+		}
+	}
+	chosen, err := choose(consumerMeasures, cmp.Or(s.which, usual))
 	if err != nil {
 		return err
 	}
@@ -67,6 +75,9 @@ func runConsumers(ctx context.Context, s *session, natsURL string) error {
 type natsServer string
 
 func (url natsServer) try(ctx context.Context, db *database, w workload, m measure[*consumerTrial], consume consumeFunc) (_ []float64, err error) {
+	if db.engine == sqliteEngine {
+		w.scene.instances = 1 // a second one would only compete for the file's lock
+	}
 	t := &consumerTrial{workload: w, db: db, consume: consume}
 	if t.effects, err = createEffects(ctx, t.db, w); err != nil {
 		return nil, err

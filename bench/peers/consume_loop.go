@@ -18,6 +18,20 @@ import (
 // The headers that hold a message's id and key.
 const idHeader, keyHeader = "ce-id", "ce-subject"
 
+// peerPool opens a peer's pool. SQLite has one writer, so there the handlers queue for one connection, and never
+// sleep in its busy handler.
+func (t *consumerTrial) peerPool(ctx context.Context) (wsql.Beginner, error) {
+	if t.db.engine != sqliteEngine {
+		return t.db.fastPool(ctx, "")
+	}
+	db, err := t.db.pool("")
+	if err != nil {
+		return nil, err
+	}
+	db.SetMaxOpenConns(1)
+	return wsql.BeginnerFromStdSQL(db), nil
+}
+
 // applyOnce is the peers' handler. It records the id and writes the effect in one transaction.
 func (f *effects) applyOnce(ctx context.Context, pool wsql.Beginner, b *trial.Broker, id string, payload []byte) error {
 	var e event
@@ -47,7 +61,7 @@ func (f *effects) applyOnce(ctx context.Context, pool wsql.Beginner, b *trial.Br
 // or a newer one could pass a redelivery.
 func consumeLoop(n int) consumeFunc {
 	return func(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
-		pool, err := t.db.fastPool(ctx, "")
+		pool, err := t.peerPool(ctx)
 		if err != nil {
 			return err
 		}
@@ -94,7 +108,7 @@ func eachMessage(ctx context.Context, c jetstream.Consumer, f func(jetstream.Msg
 // checkpoint, without acknowledgements, and has a worker for each group of keys. A worker retries a failing
 // message until it succeeds.
 func consumeWorkers(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
-	pool, err := t.db.fastPool(ctx, "")
+	pool, err := t.peerPool(ctx)
 	if err != nil {
 		return err
 	}

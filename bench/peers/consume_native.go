@@ -24,6 +24,9 @@ var variants = map[*engine][]contender[consumeFunc]{
 		{name: "ours-shared", open: consumeOurs(handle, shareTx)},
 		{name: "ours-batch", open: consumeOurs(handleMySQLBatch)},
 	},
+	sqliteEngine: {
+		{name: "ours-shared", open: consumeOurs(handle, shareTx)},
+	},
 }
 
 func shareTx(_ *consumerTrial, c *consumer.Consumer, consumed outbox.Event[event]) {

@@ -7,9 +7,9 @@ type statements struct {
 	create                      []string // the table handled is the peers' inbox, and checkpoint is for consumeWorkers
 	recordID, saveCheckpoint    string
 	insertEffect, updateProduct string
-	compactInbox, inboxSize     string   // empty if the engine gives no exact size
-	further                     []string // what a handler may run after insertEffect; each takes the key
-	startTally                  func(context.Context, *database) (tally, error)
+	compactInbox, inboxSize     string                                          // empty if the engine gives no exact size
+	further                     []string                                        // what a handler may run after insertEffect; each takes the key
+	startTally                  func(context.Context, *database) (tally, error) // nil on SQLite
 }
 
 var consumerSQL = map[*engine]*statements{
@@ -58,5 +58,25 @@ var consumerSQL = map[*engine]*statements{
 			`UPDATE accounts SET changes = changes + 1 WHERE id = ?`,
 		},
 		startTally: tallyMySQL,
+	},
+	sqliteEngine: {
+		create: []string{
+			`CREATE TABLE effects (id INTEGER PRIMARY KEY, k INTEGER NOT NULL, n INTEGER NOT NULL)`,
+			`CREATE TABLE products (id INTEGER PRIMARY KEY, sold INTEGER NOT NULL DEFAULT 0)`,
+			`CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INTEGER NOT NULL DEFAULT 0, changes INTEGER NOT NULL DEFAULT 0)`,
+			`CREATE TABLE history (id INTEGER PRIMARY KEY, account INTEGER NOT NULL, note TEXT NOT NULL)`,
+			`CREATE TABLE handled (id BLOB PRIMARY KEY, at INTEGER NOT NULL DEFAULT (unixepoch())) WITHOUT ROWID`,
+			`CREATE TABLE checkpoint AS SELECT 0 AS seq`,
+		},
+		recordID:       `INSERT INTO handled (id) VALUES (unhex(?, '-')) ON CONFLICT DO NOTHING`,
+		saveCheckpoint: `UPDATE checkpoint SET seq = ?`,
+		insertEffect:   `INSERT INTO effects (k, n) VALUES (?, ?)`,
+		updateProduct:  `UPDATE products SET sold = sold + 1 WHERE id = ?`,
+		further: []string{
+			`SELECT balance FROM accounts WHERE id = ?`,
+			`UPDATE accounts SET balance = balance + 1 WHERE id = ?`,
+			`INSERT INTO history (account, note) VALUES (?, 'the balance has changed')`,
+			`UPDATE accounts SET changes = changes + 1 WHERE id = ?`,
+		},
 	},
 }

@@ -23,7 +23,7 @@ func postgresDSN(t *testing.T) string {
 	return dsn
 }
 
-// onServers runs a test on each engine that the consumers support.
+// onServers runs a test on each database server.
 func onServers(t *testing.T, test func(t *testing.T, dsn string)) {
 	for _, name := range []string{"postgres", "mysql"} {
 		t.Run(name, func(t *testing.T) {
@@ -35,6 +35,12 @@ func onServers(t *testing.T, test func(t *testing.T, dsn string)) {
 			test(t, dsn)
 		})
 	}
+}
+
+// onEngines runs a test on each engine that the consumers support.
+func onEngines(t *testing.T, test func(t *testing.T, dsn string)) {
+	t.Run("sqlite", func(t *testing.T) { test(t, "sqlite:"+t.TempDir()) })
+	onServers(t, test)
 }
 
 func testDatabase(t *testing.T, dsn string) *database {
@@ -88,6 +94,20 @@ func TestConsumers(t *testing.T) {
 	})
 }
 
+func TestConsumersOnSQLite(t *testing.T) {
+	servers := []string{"-dsn", "sqlite:" + t.TempDir(), "-nats", startNATS(t)}
+	var out strings.Builder
+	args := strings.Fields("-rounds 1 -messages 50 -fail 7 -duration 20ms")
+	if err := run(t.Context(), append(args, servers...), &out); err != nil || !strings.Contains(out.String(), "latency, service") {
+		t.Errorf("run returned %v; want no error and three tables:\n%s", err, &out)
+	}
+	for _, args := range []string{"-measures drain,statements", "-workloads service,distant"} {
+		if err := run(t.Context(), append(strings.Fields(args), servers...), &out); err == nil || !strings.Contains(err.Error(), "need a database server") {
+			t.Errorf("%s: got %v, want a refusal", args, err)
+		}
+	}
+}
+
 func TestWorkloadsHaveTheirSizesAndKeys(t *testing.T) {
 	for name, want := range map[string]struct {
 		size   int
@@ -134,7 +154,7 @@ func TestTallyCountsEveryStatement(t *testing.T) {
 }
 
 func TestCheckFindsWrongEffects(t *testing.T) {
-	onServers(t, func(t *testing.T, dsn string) {
+	onEngines(t, func(t *testing.T, dsn string) {
 		for rows, want := range map[string]string{
 			"(1, 4), (1, 0), (2, 1), (2, 1), (2, 1)":         "3 effects are missing, 2 repeated and 1 out of order",
 			"(1, 0), (1, 1), (1, 2), (1, 3), (1, 4), (1, 5)": "the shared rows have 0 updates for 6 messages",

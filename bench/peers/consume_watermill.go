@@ -15,7 +15,7 @@ import (
 // consumeWatermill returns Watermill's router with n durables, which are set up like those of [consumeLoop].
 func consumeWatermill(n int) consumeFunc {
 	return func(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
-		pool, err := t.db.fastPool(ctx, "")
+		pool, err := t.peerPool(ctx)
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"math"
 	"net/url"
 	"os"
 	"strings"
@@ -41,8 +42,11 @@ func (d *database) moveAway(ctx context.Context) error {
 	})
 }
 
-// roundTrip returns the median milliseconds of a ping from a new pool.
+// roundTrip returns the median milliseconds of a ping from a new pool, or NaN on SQLite.
 func (d *database) roundTrip(ctx context.Context) (float64, error) {
+	if d.engine == sqliteEngine {
+		return math.NaN(), nil
+	}
 	db, err := d.pool("")
 	if err != nil {
 		return 0, err
