@@ -20,7 +20,7 @@ import (
 type consumerTrial struct {
 	workload
 	db      *database
-	stream  *stream
+	stream  stream
 	effects *effects
 	ours    *consumer.Consumer // has created the tables, and never runs
 	tally   tally              // for the measure statements
@@ -33,18 +33,27 @@ type consumeFunc func(ctx context.Context, t *consumerTrial, b *trial.Broker) er
 var consumers = []contender[consumeFunc]{
 	{name: "ours", open: consumeOurs(handle)},
 	{name: "ours-no-retention", open: consumeOursWith(relay.Config{Retention: relay.NoRetention}, handle)},
+	{name: "loop-workers", open: consumeWorkers},
+}
+
+// durables are the consumers that need NATS.
+var durables = []contender[consumeFunc]{
 	{name: "loop", open: consumeLoop(1)},
 	{name: "watermill", open: consumeWatermill(1)},
 	{name: "loop-partitions", open: consumeLoop(partitions)},
 	{name: "watermill-partitions", open: consumeWatermill(partitions)},
-	{name: "loop-workers", open: consumeWorkers},
 }
 
 // runConsumers prints a table for each of the consumers' measures that the session names.
-func runConsumers(ctx context.Context, s *session, natsURL string) error {
-	field, err := choose(slices.Concat(consumers[:1], variants[s.engine], consumers[1:]), s.only)
+// Without natsURL, it starts Kafka.
+func runConsumers(ctx context.Context, s *session, natsURL string) (err error) {
+	field := slices.Concat(consumers[:1], variants[s.engine], consumers[1:])
+	if natsURL != "" {
+		field = append(field, durables...)
+	}
+	field, err = choose(field, s.only)
 	if err != nil {
-		return fmt.Errorf("consumers on this engine: %w", err)
+		return fmt.Errorf("consumers on this engine and broker: %w", err)
 	}
 	usual := "drain,steady,statements,latency"
 	if s.engine == sqliteEngine {
@@ -57,12 +66,24 @@ func runConsumers(ctx context.Context, s *session, natsURL string) error {
 	if err != nil {
 		return err
 	}
-	server := natsServer(natsURL)
+	create := streamMaker(func(ctx context.Context) (stream, error) { return createNATSStream(ctx, natsURL) })
+	if natsURL == "" {
+		kafka := new(site)
+		defer func() { err = errors.Join(err, kafka.close()) }()
+		if err := kafka.startBroker(ctx); err != nil {
+			return err
+		}
+		create = kafka.createStream
+		w := workload{scene: scenes[0], messages: min(s.messages, 10_000)}
+		if err := warmUp(ctx, s, w, consumerMeasures[0], field, create.try); err != nil {
+			return err
+		}
+	}
 	for _, m := range chosen {
 		if m.name == "memory" {
-			err = compete(ctx, s, m, backlogs(s.messages), server.tryBacklog)
+			err = compete(ctx, s, m, backlogs(s.messages), create.tryBacklog)
 		} else {
-			err = compete(ctx, s, m, field, server.try)
+			err = compete(ctx, s, m, field, create.try)
 		}
 		if err != nil {
 			return err
@@ -71,10 +92,10 @@ func runConsumers(ctx context.Context, s *session, natsURL string) error {
 	return nil
 }
 
-// natsServer is a server's URL.
-type natsServer string
+// A streamMaker creates a stream on the session's broker.
+type streamMaker func(context.Context) (stream, error)
 
-func (url natsServer) try(ctx context.Context, db *database, w workload, m measure[*consumerTrial], consume consumeFunc) (_ []float64, err error) {
+func (create streamMaker) try(ctx context.Context, db *database, w workload, m measure[*consumerTrial], consume consumeFunc) (_ []float64, err error) {
 	if db.engine == sqliteEngine {
 		w.scene.instances = 1 // a second one would only compete for the file's lock
 	}
@@ -92,7 +113,7 @@ func (url natsServer) try(ctx context.Context, db *database, w workload, m measu
 			return nil, err
 		}
 	}
-	if t.stream, err = createStream(ctx, string(url)); err != nil {
+	if t.stream, err = create(ctx); err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, t.stream.remove(context.WithoutCancel(ctx))) }()

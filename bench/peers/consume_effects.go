@@ -38,7 +38,7 @@ func createEffects(ctx context.Context, d *database, w workload) (*effects, erro
 			return nil, err
 		}
 	}
-	return f, errors.Join(f.fill(ctx, "products", products), f.fill(ctx, "accounts", trial.Keys))
+	return f, errors.Join(f.fill(ctx, "products", products), f.fill(ctx, "accounts", trial.Keys), f.fill(ctx, "checkpoint", topicPartitions))
 }
 
 // fill gives a table the rows 0 to n-1.

@@ -15,7 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
-// The headers that hold a message's id and key.
+// The headers that hold a message's id and key on NATS.
 const idHeader, keyHeader = "ce-id", "ce-subject"
 
 // peerPool opens a peer's pool. SQLite has one writer, so there the handlers queue for one connection, and never
@@ -66,9 +66,10 @@ func consumeLoop(n int) consumeFunc {
 			return err
 		}
 		group, ctx := errgroup.WithContext(ctx)
-		for i, subject := range t.stream.subjects(n) {
+		s := t.stream.(*natsStream)
+		for i, subject := range s.subjects(n) {
 			group.Go(func() error {
-				c, err := t.stream.js.CreateConsumer(ctx, t.stream.name, jetstream.ConsumerConfig{
+				c, err := s.js.CreateConsumer(ctx, s.name, jetstream.ConsumerConfig{
 					Durable: "loop" + strconv.Itoa(i), FilterSubject: subject, MaxAckPending: 1,
 				})
 				if err != nil {
@@ -112,18 +113,15 @@ func consumeWorkers(ctx context.Context, t *consumerTrial, b *trial.Broker) erro
 	if err != nil {
 		return err
 	}
-	var seq uint64
-	if err := t.db.own.QueryRowContext(ctx, `SELECT seq FROM checkpoint`).Scan(&seq); err != nil {
-		return err
-	}
-	c, err := t.stream.js.OrderedConsumer(ctx, t.stream.name, jetstream.OrderedConsumerConfig{
-		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: seq + 1,
-	})
-	if err != nil {
+	var from checkpoint
+	var partition, seq int64
+	if err := trial.InTx(ctx, trial.PoolOf(pool.BeginTx), sql.TxOptions{}, func(tx trial.Tx) error {
+		return tx.Each(ctx, `SELECT id, seq FROM checkpoint`, func() { from[partition] = seq }, &partition, &seq)
+	}); err != nil {
 		return err
 	}
 	type job struct {
-		jetstream.Msg
+		delivery
 		done chan struct{}
 	}
 	const window = 1000 // the most messages between the reader and the checkpoint
@@ -133,7 +131,7 @@ func consumeWorkers(ctx context.Context, t *consumerTrial, b *trial.Broker) erro
 		workers[i] = make(chan job, window)
 		group.Go(func() error {
 			return each(ctx, workers[i], func(j job) error {
-				for t.effects.applyOnce(ctx, pool, b, j.Headers().Get(idHeader), j.Data()) != nil {
+				for t.effects.applyOnce(ctx, pool, b, j.id, j.payload) != nil {
 					if ctx.Err() != nil {
 						return ctx.Err()
 					}
@@ -151,17 +149,17 @@ func consumeWorkers(ctx context.Context, t *consumerTrial, b *trial.Broker) erro
 			case <-ctx.Done():
 				return ctx.Err()
 			}
-			meta, err := j.Metadata()
-			if err == nil && meta.Sequence.Stream%window == 0 {
-				_, err = pool.ExecContext(ctx, t.effects.saveCheckpoint, meta.Sequence.Stream)
+			if j.seq%window != 0 {
+				return nil
 			}
+			_, err := pool.ExecContext(ctx, t.effects.saveCheckpoint, j.seq, j.partition)
 			return err
 		})
 	})
 	group.Go(func() error {
-		return eachMessage(ctx, c, func(m jetstream.Msg) error {
-			j := job{m, make(chan struct{})}
-			return errors.Join(put(ctx, workers[crc32.ChecksumIEEE([]byte(m.Headers().Get(keyHeader)))%partitions], j), put(ctx, begun, j))
+		return t.stream.follow(ctx, from, func(d delivery) error {
+			j := job{d, make(chan struct{})}
+			return errors.Join(put(ctx, workers[crc32.ChecksumIEEE([]byte(d.key))%partitions], j), put(ctx, begun, j))
 		})
 	})
 	return group.Wait()

@@ -28,11 +28,11 @@ func backlogs(n int) (all []contender[backlog]) {
 }
 
 // tryBacklog measures our consumer with a backlog.
-func (url natsServer) tryBacklog(ctx context.Context, db *database, w workload, m measure[*consumerTrial], b backlog) ([]float64, error) {
+func (create streamMaker) tryBacklog(ctx context.Context, db *database, w workload, m measure[*consumerTrial], b backlog) ([]float64, error) {
 	w.scene.instances = 1 // the figures are those of the whole process
 	run := m.run
 	m.run = func(t *consumerTrial, ctx context.Context) ([]float64, error) {
-		send := t.stream.publish
+		send := t.publish
 		if b.place == "table" {
 			send = t.store
 		}
@@ -41,7 +41,7 @@ func (url natsServer) tryBacklog(ctx context.Context, db *database, w workload, 
 		}
 		return run(t, ctx)
 	}
-	return url.try(ctx, db, w, m, consumeOurs(handle))
+	return create.try(ctx, db, w, m, consumeOurs(handle))
 }
 
 // store commits messages to our consumer's outbox.

@@ -9,7 +9,6 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
-	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -19,7 +18,7 @@ func openOurs(ctx context.Context, t *consumerTrial, cfg relay.Config) (*consume
 	if err != nil {
 		return nil, err
 	}
-	source, err := nats.NewSource(t.stream.url, nats.SourceConfig{Stream: t.stream.name})
+	source, err := t.stream.source()
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"context"
 	"database/sql"
+	"errors"
+	"fmt"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -106,6 +110,71 @@ func TestConsumersOnSQLite(t *testing.T) {
 			t.Errorf("%s: got %v, want a refusal", args, err)
 		}
 	}
+}
+
+func TestConsumersOnKafka(t *testing.T) {
+	needJava(t)
+	onEngines(t, func(t *testing.T, dsn string) {
+		var out strings.Builder
+		args := strings.Fields("-kafka-consumers -measures drain,steady,latency -only ours,ours-shared,loop-workers -rounds 1 -messages 50 -fail 7 -duration 20ms -dsn")
+		if err := run(t.Context(), append(args, dsn), &out); err != nil || !strings.Contains(out.String(), "latency, service") {
+			t.Errorf("run returned %v; want no error and three tables:\n%s", err, &out)
+		}
+	})
+}
+
+func TestKafkaConsumersRefuseWhatNeedsNATS(t *testing.T) {
+	for args, want := range map[string]string{"-only loop": `"loop" is unknown`, "-nats " + startNATS(t): "give one of them"} {
+		err := run(t.Context(), append(strings.Fields(args), "-kafka-consumers", "-dsn", "sqlite:"+t.TempDir()), io.Discard)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", args, err, want)
+		}
+	}
+}
+
+// The inbox would hide a reader that starts too early.
+func TestStreamsResumeAfterTheCheckpoint(t *testing.T) {
+	test := func(t *testing.T, s stream, err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = s.remove(t.Context()) }() // its server ends with the test
+		if err := scenes[0].fill(t.Context(), 60, (&consumerTrial{stream: s}).publish); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var at checkpoint
+		ids := map[string]bool{}
+		for _, total := range []int{25, 60} {
+			err := s.follow(ctx, at, func(d delivery) error {
+				if ids[d.id] || d.key == "" {
+					return fmt.Errorf("message %q of key %q is repeated or incomplete", d.id, d.key)
+				}
+				if ids[d.id], at[d.partition] = true, d.seq; len(ids) == total {
+					return io.EOF
+				}
+				return nil
+			})
+			if !errors.Is(err, io.EOF) {
+				t.Fatalf("after %d of %d messages: %v", len(ids), total, err)
+			}
+		}
+	}
+	t.Run("nats", func(t *testing.T) {
+		s, err := createNATSStream(t.Context(), startNATS(t))
+		test(t, s, err)
+	})
+	t.Run("kafka", func(t *testing.T) {
+		needJava(t)
+		kafka := new(site)
+		defer func() { _ = kafka.close() }() // only a temporary folder can remain
+		if err := kafka.startBroker(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		s, err := kafka.createStream(t.Context())
+		test(t, s, err)
+	})
 }
 
 func TestWorkloadsHaveTheirSizesAndKeys(t *testing.T) {

@@ -23,10 +23,11 @@ func consumeWatermill(n int) consumeFunc {
 		if err != nil {
 			return err
 		}
-		for i, subject := range t.stream.subjects(n) {
+		s := t.stream.(*natsStream)
+		for i, subject := range s.subjects(n) {
 			name := "watermill" + strconv.Itoa(i)
 			subscriber, err := wnats.NewSubscriber(wnats.SubscriberConfig{
-				URL: t.stream.url, QueueGroupPrefix: name,
+				URL: s.url, QueueGroupPrefix: name,
 				JetStream: wnats.JetStreamConfig{
 					DurablePrefix: name, AckAsync: true,
 					SubscribeOptions: []natsgo.SubOpt{natsgo.DeliverAll(), natsgo.ManualAck(), natsgo.MaxAckPending(1)},

@@ -69,14 +69,11 @@ func runKafka(ctx context.Context, flags *session) (err error) {
 		return err
 	}
 	s := new(site)
-	if s.dir, err = os.MkdirTemp("", "outbox_peers_"); err != nil {
-		return err
-	}
 	defer func() { err = errors.Join(err, s.close()) }()
 	if err := s.startBroker(ctx); err != nil {
 		return err
 	}
-	if err := s.warmUp(ctx, flags, all); err != nil {
+	if err := warmUp(ctx, flags, flags.workload, kafkaMeasures[0], all, s.try); err != nil {
 		return err
 	}
 	for _, m := range chosen {
@@ -88,12 +85,14 @@ func runKafka(ctx context.Context, flags *session) (err error) {
 }
 
 // warmUp lets each side drain one backlog. A JVM needs that many messages to compile its code.
-func (s *site) warmUp(ctx context.Context, flags *session, field []contender[pipelineOpener]) error {
+func warmUp[T, O any](ctx context.Context, flags *session, w workload, drain measure[T], field []contender[O],
+	try func(context.Context, *database, workload, measure[T], O) ([]float64, error),
+) error {
 	warm := make(map[string]bool)
 	for _, c := range field {
 		if side, _, _ := strings.Cut(c.name, "-"); !warm[side] {
 			if _, err := flags.inDatabase(ctx, func(db *database) ([]float64, error) {
-				return s.try(ctx, db, flags.workload, kafkaMeasures[0], c.open)
+				return try(ctx, db, w, drain, c.open)
 			}); err != nil {
 				return fmt.Errorf("warm-up of %s: %w", c.name, err)
 			}
@@ -120,7 +119,11 @@ func checkLogical(ctx context.Context, dsn string) error {
 	return nil
 }
 
-func (s *site) startBroker(ctx context.Context) error {
+// startBroker creates the site's folder, and starts a broker in it.
+func (s *site) startBroker(ctx context.Context) (err error) {
+	if s.dir, err = os.MkdirTemp("", "outbox_peers_"); err != nil {
+		return err
+	}
 	port, err := freeport.Reserve(ctx)
 	if err != nil {
 		return err

@@ -10,12 +10,18 @@ import (
 	"time"
 )
 
+func needJava(t *testing.T) {
+	t.Helper()
+	if !slices.Contains(strings.Split(os.Getenv("OUTBOX_REQUIRE"), ","), "java") {
+		t.Skip("set OUTBOX_REQUIRE=java; this needs Java and Maven")
+	}
+}
+
 // Every pipeline delivers its messages, which a run checks itself, and leaves nothing on the server.
+// It needs a local server with wal_level = logical.
 func TestKafka(t *testing.T) {
 	dsn := postgresDSN(t)
-	if !slices.Contains(strings.Split(os.Getenv("OUTBOX_REQUIRE"), ","), "java") {
-		t.Skip("set OUTBOX_REQUIRE=java; this needs Java, Maven and a local server with wal_level = logical")
-	}
+	needJava(t)
 	var out strings.Builder
 	args := strings.Fields("-kafka -only debezium,ours,ours-tail,ours-notify -rounds 1 -messages 600 -rates 100 -duration 200ms -dsn")
 	if err := run(t.Context(), append(args, dsn), &out); err != nil || !strings.Contains(out.String(), "ours-notify") {

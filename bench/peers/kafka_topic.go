@@ -37,7 +37,6 @@ func createTopic(ctx context.Context, address, name string) (*topic, error) {
 		client.Close()
 		return nil, fmt.Errorf("create a topic: %w", err)
 	}
-	client.AddConsumeTopics(name)
 	return &topic{name: name, address: address, client: client, used: make(chan struct{})}, nil
 }
 

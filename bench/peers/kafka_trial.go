@@ -30,6 +30,7 @@ func (s *site) try(ctx context.Context, db *database, w workload, m measure[*kaf
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, t.topic.remove(context.WithoutCancel(ctx))) }()
+	t.topic.client.AddConsumeTopics(t.topic.name)
 	if t.pipeline, err = open(ctx, t); err != nil {
 		return nil, err
 	}
