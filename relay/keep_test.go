@@ -31,19 +31,21 @@ type deployment struct {
 	listens    bool
 	consumer   bool
 	oneWriter  bool
-	sessions   bool // the publisher has a session for each lane
+	sessions   bool          // the publisher has a session for each lane
+	slowClaim  time.Duration // what a claim takes beyond other queries
 }
 
 // deployed is a running deployment.
 type deployed struct {
 	deployment
-	t      *testing.T
-	m      *memory
-	b      *service
-	random *rand.Rand
-	boxes  []*outbox.Outbox
-	stops  []func()
-	claims atomic.Int64
+	t          *testing.T
+	m          *memory
+	b          *service
+	random     *rand.Rand
+	boxes      []*outbox.Outbox
+	stops      []func()
+	claims     atomic.Int64
+	claimDelay atomic.Int64 // begins as slowClaim
 }
 
 // listening is an engine on which relays can listen.
@@ -64,10 +66,12 @@ func deploy(t *testing.T, d deployment, test func(f *deployed)) {
 	listed(t, 8, func(t *testing.T, m *memory, _ *outbox.Outbox) {
 		t.Logf("seed of the traffic: %d", d.seed)
 		f := &deployed{deployment: d, t: t, m: m, b: newService(nil), random: rand.New(rand.NewPCG(d.seed, 0))}
+		f.claimDelay.Store(int64(d.slowClaim))
 		m.SingleWriter = d.oneWriter
 		m.Around = func(_ context.Context, op string, _ int, do func() error) error {
 			if op == "claim" {
 				f.claims.Add(1)
+				time.Sleep(time.Duration(f.claimDelay.Load()))
 			}
 			time.Sleep(queryTime / 2)
 			return do()
@@ -142,11 +146,15 @@ func (f *deployed) traffic(rate float64, n int) (claims float64, p99 time.Durati
 	return claims, p99
 }
 
-// wantQuick checks that messages wait for no poll.
+// wantQuick checks that messages wait for no poll. At higher rates, more than 1% come while another instance holds their lane.
 func (f *deployed) wantQuick(rate float64) {
 	f.t.Helper()
-	if _, p99 := f.traffic(rate, 600); p99 > 5*queryTime {
-		f.t.Errorf("1%% of the messages waited over %v, want at most %v", p99, 5*queryTime)
+	most := 5 * queryTime
+	if rate > 10 {
+		most = 8 * queryTime
+	}
+	if _, p99 := f.traffic(rate, 600); p99 > most {
+		f.t.Errorf("1%% of the messages waited over %v, want at most %v", p99, most)
 	}
 }
 
@@ -160,7 +168,7 @@ func (f *deployed) wantClaims(rate, most float64) {
 // The slowest rate outlasts a relay's distrust of its wake-ups.
 func TestInstancesPublishTheirOwnMessages(t *testing.T) {
 	for _, instances := range []int{2, 3, 10} {
-		for _, rate := range []float64{0.3, 3, 10} {
+		for _, rate := range []float64{0.3, 3, 10, 20, 50, 100} {
 			t.Run(fmt.Sprintf("instances=%d,rate=%g", instances, rate), func(t *testing.T) {
 				deploy(t, deployment{instances: instances}, func(f *deployed) {
 					f.traffic(10, 20*instances)
@@ -209,6 +217,7 @@ func TestWhoKeepsEmptiedLanes(t *testing.T) {
 	}{
 		"one instance":                {deployment{instances: 1}, 5, 0.6},
 		"one instance, half unwoken":  {deployment{instances: 1, unwoken: 50}, 5, 0.6},
+		"the same, and busier":        {deployment{instances: 1, unwoken: 50}, 100, 0.03},
 		"the same, with one key":      {deployment{instances: 1, unwoken: 50, keys: 1}, 5, 0.04},
 		"one instance and a standby":  {deployment{instances: 2, committers: 1}, 5, 0.6},
 		"relays without wake-ups":     {deployment{instances: 3, unwoken: 100}, 5, 0.6},
@@ -217,12 +226,13 @@ func TestWhoKeepsEmptiedLanes(t *testing.T) {
 		"consumers":                   {deployment{instances: 3, consumer: true}, 5, 0.6},
 		"a single writer":             {deployment{instances: 3, oneWriter: true}, 5, 0.6},
 		"a session for each lane":     {deployment{instances: 3, sessions: true}, 5, 0.6},
-		"heavier traffic":             {deployment{instances: 3}, 25, 0.1},
+		"heavier traffic":             {deployment{instances: 3}, 400, 0.1},
+		"a distant server":            {deployment{instances: 3, slowClaim: 30 * time.Millisecond}, 50, 0.1},
 		"heavier traffic, unwoken":    {deployment{instances: 3, unwoken: 90}, 25, 0.3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			deploy(t, c.deployment, func(f *deployed) {
-				f.traffic(c.rate, 300)
+				f.traffic(c.rate, max(300, 10*int(c.rate)))
 				f.wantClaims(c.rate, c.claims)
 			})
 		})
@@ -236,8 +246,8 @@ func TestKeepingFollowsTrafficAndInstances(t *testing.T) {
 		f.traffic(10, 60)
 		f.wantQuick(10)
 
-		f.traffic(100, 100)
-		f.wantClaims(100, 0.02)
+		f.traffic(1000, 1000)
+		f.wantClaims(1000, 0.02)
 		f.traffic(10, 100)
 		f.wantQuick(10)
 
@@ -245,6 +255,29 @@ func TestKeepingFollowsTrafficAndInstances(t *testing.T) {
 		f.traffic(5, 100)
 		f.wantClaims(5, 0.6)
 	})
+}
+
+// The instances keep their lanes while claims are slow, and then have few claims to learn from.
+func TestInstancesNoticeQuickerClaims(t *testing.T) {
+	deploy(t, deployment{instances: 3, slowClaim: 100 * time.Millisecond}, func(f *deployed) {
+		f.traffic(100, 1000)
+		f.wantClaims(100, 0.1)
+		f.claimDelay.Store(0)
+		f.traffic(100, 3000)
+		f.wantQuick(100)
+	})
+}
+
+// No lane is ever idle at this rate, so only a release on trial lets the new instances claim one.
+func TestBusyInstancesSoonNoticeEachOther(t *testing.T) {
+	for seed := range uint64(10) {
+		deploy(t, deployment{instances: 1, seed: seed}, func(f *deployed) {
+			f.traffic(100, 200)
+			f.scaleTo(3)
+			f.traffic(100, 200)
+			f.wantQuick(100)
+		})
+	}
 }
 
 // Retries that an open breaker delays are due at every poll, and must not cost a claim each time.
