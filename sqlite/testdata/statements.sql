@@ -818,9 +818,9 @@ SELECT (?3 = 0 OR EXISTS (SELECT 1 FROM "order ""x""_lane" WHERE lane = ?1 AND o
   AND ?6 = (SELECT count(*) FROM json_each(?5) CROSS JOIN "order ""x""_inbox" AS i WHERE i.consumer = ?4 AND i.message_id = json_each.value);
 
 -- recordAfter
-INSERT OR IGNORE INTO "order ""x""_inbox" (consumer, message_id) VALUES (?4, (
-  SELECT ?6 FROM "order ""x""_lane" AS l CROSS JOIN "order ""x""_inbox" AS i
-  WHERE l.lane = ?1 AND l.owner = ?2 AND l.epoch = ?3 AND i.consumer = ?4 AND i.message_id = ?5));
+INSERT OR IGNORE INTO "order ""x""_inbox" (consumer, message_id) VALUES (
+  (SELECT ?4 FROM "order ""x""_lane" WHERE lane = ?1 AND owner = ?2 AND epoch = ?3),
+  (SELECT ?6 FROM "order ""x""_inbox" WHERE consumer = ?4 AND message_id = ?5));
 
 -- recordedAll
 SELECT message_id FROM "order ""x""_inbox" WHERE consumer = ?1 AND message_id IN (SELECT value FROM json_each(?2));
