@@ -192,6 +192,7 @@ var tests = []test{
 	{"Guard", testGuard},
 	{"LostCommit", testLostCommit},
 	{"LostClaim", testLostClaim},
+	{"RewrittenRecord", testRewrittenRecord},
 	{"StrayRelay", testStrayRelay},
 	{"ReplayAfterAPurge", testReplayAfterAPurge},
 	{"ReplayNewIDs", testReplayNewIDs},
