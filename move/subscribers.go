@@ -50,8 +50,13 @@ func (m *mover) checkSubscribers(ctx context.Context, since int64) (int64, error
 // checkTargetLog refuses a target that the source's subscribers could not read. It needs the target's tables.
 func (m *mover) checkTargetLog(ctx context.Context) error {
 	check := m.to.engine.SQL().CheckLog
-	log, _, err := m.from.subscribers(ctx)
-	if err != nil || !log.Enabled() || check == nil || m.to.version < sqlstore.Newest {
+	if check == nil || m.to.version < sqlstore.Newest {
+		return nil
+	}
+	log, err := get(ctx, m.from, func(ctx context.Context) (control.Log, error) {
+		return control.ReadLog(ctx, m.from.engine, m.from.box.DB())
+	})
+	if err != nil || !log.Enabled() {
 		return err
 	}
 	err = m.to.do(ctx, func(ctx context.Context) error { return check(ctx, m.to.box.DB()) })
