@@ -35,7 +35,7 @@ const (
 	patience = 45 * time.Second
 )
 
-const otherSpellings = "(take-over in a shop file, Config.TakeOver in Go)"
+const otherSpellings = "(Config.TakeOver in Go, take-over in a shop file)"
 
 // errAwait reports that the relay may claim nothing yet.
 var errAwait = errors.New("the relay waits for another to stop")
