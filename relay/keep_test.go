@@ -32,20 +32,20 @@ type deployment struct {
 	consumer   bool
 	oneWriter  bool
 	sessions   bool          // the publisher has a session for each lane
-	slowClaim  time.Duration // what a claim takes beyond other queries
+	delay      time.Duration // what the network adds to each query
 }
 
 // deployed is a running deployment.
 type deployed struct {
 	deployment
-	t          *testing.T
-	m          *memory
-	b          *service
-	random     *rand.Rand
-	boxes      []*outbox.Outbox
-	stops      []func()
-	claims     atomic.Int64
-	claimDelay atomic.Int64 // begins as slowClaim
+	t        *testing.T
+	m        *memory
+	b        *service
+	random   *rand.Rand
+	boxes    []*outbox.Outbox
+	stops    []func()
+	claims   atomic.Int64
+	delayNow atomic.Int64 // begins as delay
 }
 
 // listening is an engine on which relays can listen.
@@ -66,14 +66,13 @@ func deploy(t *testing.T, d deployment, test func(f *deployed)) {
 	listed(t, 8, func(t *testing.T, m *memory, _ *outbox.Outbox) {
 		t.Logf("seed of the traffic: %d", d.seed)
 		f := &deployed{deployment: d, t: t, m: m, b: newService(nil), random: rand.New(rand.NewPCG(d.seed, 0))}
-		f.claimDelay.Store(int64(d.slowClaim))
+		f.delayNow.Store(int64(d.delay))
 		m.SingleWriter = d.oneWriter
 		m.Around = func(_ context.Context, op string, _ int, do func() error) error {
 			if op == "claim" {
 				f.claims.Add(1)
-				time.Sleep(time.Duration(f.claimDelay.Load()))
 			}
-			time.Sleep(queryTime / 2)
+			time.Sleep(queryTime/2 + time.Duration(f.delayNow.Load()))
 			return do()
 		}
 		if d.sessions {
@@ -227,7 +226,7 @@ func TestWhoKeepsEmptiedLanes(t *testing.T) {
 		"a single writer":             {deployment{instances: 3, oneWriter: true}, 5, 0.6},
 		"a session for each lane":     {deployment{instances: 3, sessions: true}, 5, 0.6},
 		"heavier traffic":             {deployment{instances: 3}, 400, 0.1},
-		"a distant server":            {deployment{instances: 3, slowClaim: 30 * time.Millisecond}, 50, 0.1},
+		"a distant server":            {deployment{instances: 3, delay: 5 * time.Millisecond}, 50, 0.1},
 		"heavier traffic, unwoken":    {deployment{instances: 3, unwoken: 90}, 25, 0.3},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -259,10 +258,10 @@ func TestKeepingFollowsTrafficAndInstances(t *testing.T) {
 
 // The instances keep their lanes while claims are slow, and then have few claims to learn from.
 func TestInstancesNoticeQuickerClaims(t *testing.T) {
-	deploy(t, deployment{instances: 3, slowClaim: 100 * time.Millisecond}, func(f *deployed) {
+	deploy(t, deployment{instances: 3, delay: 5 * time.Millisecond}, func(f *deployed) {
 		f.traffic(100, 1000)
 		f.wantClaims(100, 0.1)
-		f.claimDelay.Store(0)
+		f.delayNow.Store(0)
 		f.traffic(100, 3000)
 		f.wantQuick(100)
 	})

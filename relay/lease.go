@@ -100,7 +100,8 @@ func (d *driver) finishClaim(h *hold, epoch int64) {
 	if epoch <= l.claimedEpoch { // the database has lost an earlier claim
 		d.relay.failover.Store(true)
 	}
-	d.traffic.countClaim(d.now, h, epoch)
+	d.traffic.countClaim(d.now, l, epoch)
+	d.traffic.timeClaim(d.polls.took + d.now.Sub(h.claimedAt))
 	l.changed = true
 	l.claimedEpoch = epoch
 	l.dueLast = epoch%2 == 1 // a turn may last for only one call, so ready and due messages go first by turns
