@@ -30,6 +30,7 @@ type model struct {
 // An item is a message in the model.
 type item struct {
 	outbox.Message
+	done          outbox.Message // its content when it last left the outbox
 	state, reason string
 	changed       int // the number of the change that led to the state
 	published     int // the number of the change that first published it, or 0
@@ -99,6 +100,9 @@ func (m *model) set(it *item, state string) {
 	it.state = state
 	it.changed = m.changes
 	it.due = false
+	if it.in(outbox.Published, outbox.Discarded, outbox.Expired) {
+		it.done.Payload, it.done.Headers = it.Payload, maps.Clone(it.Headers)
+	}
 	if state == outbox.Published {
 		it.published = cmp.Or(it.published, m.changes)
 		it.publishedFrom = it.place
@@ -167,7 +171,7 @@ func (m *model) copy(it *item) {
 	c.ID = uuid.Nil
 	c.Revision = 0
 	c.Deadline = time.Time{}
-	c.Headers = maps.Clone(it.Headers)
+	c.Payload, c.Headers = it.done.Payload, maps.Clone(it.done.Headers)
 	c.Headers[replayOf] = it.ID.String()
 	m.enqueue(c)
 }
