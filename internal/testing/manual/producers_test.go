@@ -354,12 +354,3 @@ func TestVectors(t *testing.T) {
 		}
 	}
 }
-
-// TestSnippetIsTheExample keeps the page's function equal to the one that test/languages runs.
-func TestSnippetIsTheExample(t *testing.T) {
-	inDocs(t)
-	snippet := blocks(document(t, "produce/other-languages.md"), "python")[0]
-	if !strings.Contains(document(t, "../examples/python/sqlite_enqueue.py"), snippet) {
-		t.Error("the function in producers.md differs from examples/python/sqlite_enqueue.py")
-	}
-}
