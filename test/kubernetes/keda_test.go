@@ -62,7 +62,7 @@ func TestIdleConsumerRunsOnlyDaily(t *testing.T) {
 
 // Even with a formula, KEDA's parsers need these numbers, and some take 0 for a missing one.
 func TestManualGivesRequiredNumbers(t *testing.T) {
-	page := cmdtest.ReadFile(t, "../../docs/consume/autoscaling.md")
+	page := cmdtest.ReadFile(t, "../../docs/consume/monitoring.md")
 	for _, c := range []struct{ trigger, field string }{
 		{"mysql", "queryValue"},
 		{"rabbitmq", "value"},

@@ -34,7 +34,7 @@ tests:
 func TestDocumentedExpressions(t *testing.T) {
 	level.Long(t, "runs promtool")
 	promtool := need.Program(t, "promtool")
-	page := cmdtest.ReadFile(t, "../../docs/consume/autoscaling.md")
+	page := cmdtest.ReadFile(t, "../../docs/consume/monitoring.md")
 	blocks := regexp.MustCompile("```promql([^`]*)").FindAllStringSubmatch(page, -1)
 	if len(blocks) != 2 {
 		t.Fatalf("the page has %d expressions, want 2", len(blocks))
