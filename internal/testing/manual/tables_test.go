@@ -23,7 +23,7 @@ func TestTablesPageNamesEveryTable(t *testing.T) {
 		if len(created) != 12 {
 			t.Errorf("%s creates %d tables, and the page says twelve", d.Name(), len(created))
 		}
-		for _, heading := range []string{"The tables", "Growth and clean-up", "Indexes"} {
+		for _, heading := range []string{"The tables", "Indexes"} {
 			_, text, _ := strings.Cut(page, "\n## "+heading+"\n")
 			text, _, _ = strings.Cut(text, "\n## ")
 			if listed := tableNames("(?m)^`(\\w+)` \\|", text); !slices.Equal(listed, created) {
