@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // source makes the messages of all measures.
@@ -24,6 +25,7 @@ type event struct {
 
 var measures = []measure[*relayTrial]{
 	{name: "drain", run: (*relayTrial).drain, columns: []string{"messages/s", "duplicates", "out of order"}},
+	{name: "life", run: (*relayTrial).life, columns: []string{"messages/s", "write, µs", "drain, µs", "purge, µs"}},
 	{name: "order", run: (*relayTrial).drain, columns: []string{"messages/s", "duplicates", "out of order"}},
 	{name: "latency", run: (*relayTrial).latency, columns: []string{"p99, ms", "median, ms", "sent/s", "lost"}},
 	{name: "writers", run: (*relayTrial).writers, columns: []string{"p99, ms", "median, ms", "commits/s", "drained/s"}},
@@ -125,6 +127,42 @@ func (t *relayTrial) drain(ctx context.Context) ([]float64, error) {
 	took, err := t.Drain(ctx, b, t.messages)
 	duplicates, overtaken := b.Faults()
 	return []float64{trial.PerSecond(t.messages, took), float64(duplicates), float64(overtaken)}, err
+}
+
+// life times a backlog from its first write until its rows are deleted. Peers that keep their rows have no purge.
+func (t *relayTrial) life(ctx context.Context) ([]float64, error) {
+	if _, err := t.purge(ctx); err != nil { // the warm-up's rows
+		return nil, err
+	}
+	began := time.Now()
+	if err := source.Fill(ctx, t.messages, 1, t.Producer.Send); err != nil {
+		return nil, err
+	}
+	wrote := time.Since(began)
+	if err := t.db.tidy(ctx); err != nil {
+		return nil, err
+	}
+	drained, err := t.Drain(ctx, trial.NewBroker(t.messages), t.messages)
+	if err != nil {
+		return nil, err
+	}
+	purged, err := t.purge(ctx)
+	each := func(d time.Duration) float64 { return d.Seconds() * 1e6 / float64(t.messages) }
+	return []float64{trial.PerSecond(t.messages, wrote+drained+purged), each(wrote), each(drained), each(purged)}, err
+}
+
+// purge times the deletion of the messages that our relay has kept.
+func (t *relayTrial) purge(ctx context.Context) (time.Duration, error) {
+	o, ok := t.Producer.(ours)
+	if !ok || o.retention == relay.NoRetention {
+		return 0, nil
+	}
+	began := time.Now()
+	n, err := o.Outbox.Purge(ctx, 0, 0)
+	if err == nil && n == 0 {
+		err = errors.New("the purge found no message")
+	}
+	return time.Since(began), err
 }
 
 // checkOrder fails if a message first arrived after a newer one of its key.

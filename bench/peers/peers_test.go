@@ -29,9 +29,9 @@ func TestCostTableComparesWithTheLoop(t *testing.T) {
 
 func TestRun(t *testing.T) {
 	for name, c := range map[string]struct{ dsn, args, want string }{
-		"sqlite":   {"sqlite:" + t.TempDir(), "-measures drain,order,latency,steady,random", "random, 2000/s"},
+		"sqlite":   {"sqlite:" + t.TempDir(), "-measures drain,life,order,latency,steady,random", "random, 2000/s"},
 		"postgres": {os.Getenv("OUTBOX_TEST_POSTGRES_DSN"), "-measures writers,steady,random -only ours,loop-update,watermill,watermill-indexed,river", "steady, 2000/s"},
-		"mysql":    {os.Getenv("OUTBOX_TEST_MYSQL_DSN"), "-measures drain,steady -only ours,loop-update,watermill,watermill-indexed", "steady, 2000/s"},
+		"mysql":    {os.Getenv("OUTBOX_TEST_MYSQL_DSN"), "-measures drain,life,steady -only ours,loop-update,watermill,watermill-indexed", "steady, 2000/s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.dsn == "" {
