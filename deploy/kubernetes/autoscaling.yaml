@@ -1,4 +1,4 @@
-# Scales the consumer of consumer.yaml with KEDA 2.14 or later, down to zero instances. docs/consume/autoscaling.md
+# Scales the consumer of consumer.yaml with KEDA 2.14 or later, down to zero instances. docs/consume/monitoring.md#autoscaling
 # explains it, and has the triggers for other brokers and engines. KEDA has not run this file.
 #
 # Start the consumer once, so that its tables and its durable exist. Then remove replicas from
