@@ -46,7 +46,7 @@ func TestPositions(t *testing.T) {
 		}
 		t.Run(release.Version, func(t *testing.T) {
 			if release != releases.Last() {
-				level.Long(t, "builds an older release")
+				level.Long(t, "builds another release")
 			}
 			released := releases.Build(t, release.Checkout(t), "./cmd/outbox")
 			if release.AtLeast("0.6.0") {

@@ -17,7 +17,7 @@ func TestChangelog(t *testing.T) {
 	sections := strings.Split(string(text), "\n## ")[1:]
 	// The top section is Unreleased, or the version being tagged, which cannot name its own commit.
 	// The others are the last releases. The changelog need not go back to the first.
-	all := All()
+	all := final()
 	if len(sections) < 2 || len(sections) > len(all)+1 {
 		t.Fatalf("the changelog has %d sections, want Unreleased and 1 to %d of releases.txt", len(sections), len(all))
 	}

@@ -46,15 +46,20 @@ func (p program) refuses(t *testing.T, input, why string, args ...string) {
 // relay starts a relay that publishes to url until stop.
 func (p program) relay(t *testing.T, url string, flags ...string) (stop func()) {
 	t.Helper()
+	return p.start(t, append([]string{"relay", "--breaker-max", "1s", "--publish", url + "#allow=127.0.0.1"}, flags...)...)
+}
+
+// start starts a command that runs until stop.
+func (p program) start(t *testing.T, args ...string) (stop func()) {
+	t.Helper()
 	var log bytes.Buffer
-	cmd := p.command(t, "relay", "--breaker-max", "1s", "--publish", url+"#allow=127.0.0.1")
-	cmd.Args = append(cmd.Args, flags...)
+	cmd := p.command(t, args...)
 	cmd.Stderr = &log
 	must(t, cmd.Start())
 	var running sync.WaitGroup
 	running.Go(func() {
 		if err := cmd.Wait(); err != nil {
-			t.Errorf("relay: %v\n%s", err, &log)
+			t.Errorf("%s: %v\n%s", args[0], err, &log)
 		}
 	})
 	stop = func() {

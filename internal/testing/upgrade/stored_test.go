@@ -36,7 +36,7 @@ func TestStoredData(t *testing.T) {
 	level.Gate(t, "builds released programs")
 	for _, release := range releases.All() {
 		t.Run(release.Version, func(t *testing.T) {
-			if release != releases.Last() {
+			if !release.AtLeast(releases.Last().Version) {
 				level.Long(t, "builds an older release")
 			}
 			source := release.Checkout(t)
@@ -56,6 +56,9 @@ func TestStoredData(t *testing.T) {
 			}
 			if release.AtLeast("0.7.0") {
 				t.Run("tenants", func(t *testing.T) { testTenants(t, command) })
+			}
+			if release.AtLeast("0.9.0") {
+				t.Run("subscribers", func(t *testing.T) { testSubscribers(t, command) })
 			}
 		})
 	}
