@@ -161,7 +161,7 @@ func (l Loss) Advice(place shell.Place) string {
 	if l.MaybeEarlier {
 		earlier = " Give an earlier time if older messages may be missing."
 	}
-	return fmt.Sprintf("To get them back, run %s for each producer, with its own names for the topics.%s Check the result with %s. Only then acknowledge the loss with %s",
+	return fmt.Sprintf("To get those that the producers still keep, run %s for each producer, with its own names for the topics.%s Check the result with %s. Only then acknowledge the loss with %s",
 		steps.CatchUp, earlier, steps.Verify, steps.Acknowledge)
 }
 

@@ -29,7 +29,7 @@ func TestFindingGivesTheSpanAndTheSteps(t *testing.T) {
 	loss := storedLoss(t, `{"messages":2,"since":"2030-01-31T15:04:05.25Z","producers_topic":"my orders"}`, "trimmed")
 	const flags = " --prefix billing --from PRODUCER --topic 'my orders' --since 2030-01-31T15:04:05.25Z (fill in PRODUCER)"
 	want := `messages of "orders" from 2030-01-31T15:04:05Z to 2030-02-01T00:00:00Z are missing, or may be: trimmed. ` +
-		"To get them back, run outbox catch-up" + flags + " for each producer, with its own names for the topics. Check the result with outbox verify" + flags +
+		"To get those that the producers still keep, run outbox catch-up" + flags + " for each producer, with its own names for the topics. Check the result with outbox verify" + flags +
 		". Only then acknowledge the loss with `outbox discard --id " + loss.ID.String() + " --prefix billing`"
 	if got := loss.Finding(billing); got != want || billing.Address(got) != want {
 		t.Errorf("got  %s\nwant %s", got, want)
