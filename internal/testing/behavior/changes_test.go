@@ -19,9 +19,9 @@ type change struct {
 
 // changes is empty after a release.
 var changes = []change{
-	{"/start$", "relay on schema 6", "Before you deploy, run `outbox migrate`"},
+	{"/start$", "relay on schema 6", "run `outbox migrate` and apply"},
 	{"/start$", "relay without a grant", "apply the [grants]"},
-	{"/(grants|pgxpool|gorm)$", "a wrapper without Unwrap runs", "Give a publisher that wraps a consumer [a method `Unwrap`]"},
+	{"/(grants|pgxpool|gorm)$", "a wrapper without Unwrap runs", "wraps a consumer,** give it [a method `Unwrap`]"},
 	{"/grants$", "^a relay to nowhere", "A relay with another destination is [refused]"},
 	{"/grants$", "^parked .*(--limit 1 --limit|--prefix billing --prefix)", "A flag that takes one value refuses a second, different one."},
 	{"/grants$", "^replay .*--since 24h$", "A replay exits with 4 if a purge has reached its span."}, // the test has emptied the done table
