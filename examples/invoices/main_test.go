@@ -10,9 +10,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -109,6 +111,38 @@ func TestBrokenMailServerDelaysOnlyMails(t *testing.T) {
 	}
 	if n := w.count("invoices WHERE paid"); n != 2 {
 		t.Errorf("%d invoices are paid, want 2", n)
+	}
+}
+
+func TestBatchGivesNoWrongTenant(t *testing.T) {
+	for batch, want := range map[[2]string]string{{"eu", "eu"}: "eu", {"eu", "us"}: "", {"eu", ""}: "", {"", "us"}: ""} {
+		box := outboxtest.New(t, outbox.Config{})
+		c, err := consumer.New(box, consumer.Config{Name: "billing", Relay: relay.Config{UntilEmpty: true}})
+		succeed(t, err)
+		var got []string
+		consumer.HandleBatch(c, orderPlaced, func(ctx context.Context, _ *sql.Tx, orders []Order) error {
+			headers := make(map[string]string)
+			passTenant(ctx, headers)
+			got = append(got, fmt.Sprint(len(orders), " ", headers["tenant"]))
+			return nil
+		})
+		succeed(t, box.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
+			var messages []outbox.Message
+			for _, tenant := range batch {
+				m, err := orderPlaced.Message("order-1", Order{})
+				succeed(t, err)
+				if tenant != "" {
+					m.Headers = map[string]string{"tenant": tenant}
+				}
+				messages = append(messages, m)
+			}
+			_, err := box.Enqueue(ctx, tx, messages...)
+			return err
+		}))
+		succeed(t, c.Run(t.Context()))
+		if !slices.Equal(got, []string{"2 " + want}) {
+			t.Errorf("for %q, the batches' sizes and tenants are %q, want one of two with %q", batch, got, want)
+		}
 	}
 }
 

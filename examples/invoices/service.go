@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"slices"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
@@ -67,8 +68,11 @@ func newService(ctx context.Context, db *sql.DB, orders receive.Source, mail mai
 }
 
 // passTenant gives each follow-up the tenant of its cause. Follow-ups inherit no headers by themselves.
+// In a batch of several tenants, it cannot know the cause, and gives none.
 func passTenant(ctx context.Context, headers map[string]string) {
-	if tenant, ok := consumer.Message(ctx).Headers["tenant"]; ok {
+	tenant, ok := consumer.Message(ctx).Headers["tenant"]
+	other := func(m relay.Message) bool { return m.Headers["tenant"] != tenant }
+	if ok && !slices.ContainsFunc(consumer.Messages(ctx), other) {
 		headers["tenant"] = tenant
 	}
 }
