@@ -142,7 +142,7 @@ func TestMisplacedDSNIsNotShown(t *testing.T) {
 func TestNoPayloadIsLogged(t *testing.T) {
 	for _, publish := range []string{
 		"nats://app:" + marker + "@127.0.0.1:1", "nats://" + marker + "@127.0.0.1:1",
-		"kafka://app:" + marker + "@127.0.0.1:1/?sasl=plain",
+		"kafka://app:" + marker + "@127.0.0.1:1/?sasl=plain&tls=false",
 		"redis://app:" + marker + "@127.0.0.1:1", "rediss://:" + marker + "@127.0.0.1:1/0",
 		"amqp://app:" + marker + "@127.0.0.1:1/" + marker, "http://app:" + marker + "@127.0.0.1:1/" + marker + "?token=" + marker + "#allow=127.0.0.1",
 		"https://127.0.0.1:1/" + marker,

@@ -66,6 +66,25 @@ func TestRelayToKafka(t *testing.T) {
 	}
 }
 
+func TestKafkaPlainWithoutTLS(t *testing.T) {
+	t.Parallel()
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"), kfake.EnableSASL(), kfake.Superuser("PLAIN", "app", "hunter2"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	url := "kafka://app:hunter2@" + c.ListenAddrs()[0] + "?sasl=plain"
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a")
+	if r := s.Run(nil, "relay", "--until-empty", "--publish", url); r.Code == 0 || !strings.Contains(r.Err, "tls=false") {
+		t.Errorf("got %v, want a refusal with the remedy", r)
+	}
+	s.OK("", "relay", "--until-empty", "--publish", url+"&tls=false")
+	if n := s.Status("ready") + s.Status("retry") + s.Status("dead"); n != 0 {
+		t.Errorf("%d messages are left, want none", n)
+	}
+}
+
 // kafkaWithLogin starts kfake, adds a SASL mechanism that kfake itself lacks, and returns the broker's URL.
 func kafkaWithLogin(t *testing.T, mechanism, reply string, valid func(login string) bool) string {
 	t.Helper()

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"math/big"
 	"path/filepath"
 	"strings"
@@ -67,6 +68,27 @@ func TestPublishersWithoutAHostHaveADestination(t *testing.T) {
 		_, err := Open(&cli.Process{Getenv: func(string) string { return "" }}, url, "/shop", &cfg, nil)
 		if err != nil || cfg.Destination == "" {
 			t.Errorf("%s: got the destination %q and the error %v", url, cfg.Destination, err)
+		}
+	}
+}
+
+func TestKafkaPlainNeedsAChoiceOfTLS(t *testing.T) {
+	ca, _ := cmdtest.Authority(t)
+	p := &cli.Process{Getenv: func(string) string { return "" }}
+	for options, refused := range map[string]bool{
+		"sasl=plain": true, "sasl=plain&tls=true": false, "sasl=plain&tls=false": false, "sasl=plain&ca=" + ca: false,
+		"sasl=scram-sha-256": false, "": false,
+	} {
+		url := "kafka://u:hunter2@127.0.0.1:1/?" + options
+		publisher, publishErr := Open(p, url, "/shop", new(relay.Config), nil)
+		if closer, ok := publisher.(io.Closer); ok && publishErr == nil {
+			_ = closer.Close()
+		}
+		_, sourceErr := OpenSource(p, url+"&topics=orders", nil)
+		for _, err := range []error{publishErr, sourceErr} {
+			if (err != nil) != refused || refused && !strings.Contains(err.Error(), "add tls=true, or tls=false") {
+				t.Errorf("%s: got %v, want a refusal with both remedies: %t", options, err, refused)
+			}
 		}
 	}
 }

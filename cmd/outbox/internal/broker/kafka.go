@@ -70,6 +70,9 @@ func kafkaClient(b *brokerURL) (options []kgo.Opt) {
 	if mechanism := kafkaLogin(b); mechanism != nil {
 		options = append(options, kgo.SASL(mechanism))
 	}
+	if how == saslPlain && !encrypted && !b.has("tls") {
+		b.failf("sasl=plain would send the password unencrypted: add tls=true, or tls=false if the brokers have no TLS")
+	}
 	if codec, ok := kafkaCodecs[b.options["compression"]]; ok {
 		options = append(options, kgo.ProducerBatchCompression(codec))
 	} else if b.has("compression") {

@@ -14,6 +14,7 @@ import (
 )
 
 const (
+	saslPlain = "plain"
 	saslOAuth = "oauthbearer"
 	saslIAM   = "aws-msk-iam"
 )
@@ -23,7 +24,7 @@ func kafkaLogin(b *brokerURL) sasl.Mechanism {
 	switch how := b.options["sasl"]; {
 	case how != saslOAuth && (b.has("token_file") || b.has("sasl_extensions")):
 		b.failf("options token_file and sasl_extensions need sasl=%s", saslOAuth)
-	case how == "", how == "scram-sha-512", how == "scram-sha-256", how == "plain":
+	case how == "", how == "scram-sha-512", how == "scram-sha-256", how == saslPlain:
 		return kafkaPassword(b, how)
 	case how != saslOAuth && how != saslIAM:
 		b.failf("option sasl: use scram-sha-512, scram-sha-256, plain, %s or %s", saslOAuth, saslIAM)
@@ -52,7 +53,7 @@ func kafkaPassword(b *brokerURL, how string) sasl.Mechanism {
 	switch how {
 	case "scram-sha-256":
 		return scram.Sha256(hashed)
-	case "plain":
+	case saslPlain:
 		return plain.Plain(func(context.Context) (plain.Auth, error) {
 			password, err := access.read()
 			return plain.Auth{User: access.user, Pass: password}, err
