@@ -46,7 +46,7 @@ func run(ctx context.Context, c *customers, host string, cfg webhook.Config, w i
 	if err != nil {
 		return err
 	}
-	if err := s.giveUpAfter(ctx, 72*time.Hour); err != nil {
+	if err := s.giveUpAfter(ctx, maxFailedHours*time.Hour); err != nil {
 		return err
 	}
 	for _, topic := range topics() {

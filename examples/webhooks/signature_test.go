@@ -5,6 +5,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -23,11 +24,35 @@ import (
 // docs/deliver/customer-webhooks.md quotes this function.
 func signedOurWay(url, secret string) webhook.Endpoint {
 	return webhook.Endpoint{URL: url, Sign: func(header http.Header, body []byte) error {
+		if secret == "" {
+			return errors.New("no secret")
+		}
 		mac := hmac.New(sha256.New, []byte(secret))
 		mac.Write(body)
 		header.Set("X-Shop-Signature", "sha256="+hex.EncodeToString(mac.Sum(nil)))
 		return nil
 	}}
+}
+
+func TestNothingIsSentWithoutASecret(t *testing.T) {
+	s := openService(t)
+	_, err := s.db.ExecContext(t.Context(), `INSERT INTO endpoints (topic, url, secrets)
+		VALUES ('empty', 'http://customers.invalid', ''), ('blank', 'http://customers.invalid', ' ')`)
+	succeed(t, err)
+	ourWay := func(context.Context, string) (webhook.Endpoint, error) {
+		return signedOurWay("http://customers.invalid", ""), nil
+	}
+	for topic, lookup := range map[string]func(context.Context, string) (webhook.Endpoint, error){"empty": s.lookup, "blank": s.lookup, "own": ourWay} {
+		hooks, err := webhook.NewLookup(lookup, webhook.Config{Transport: direct(func(http.ResponseWriter, *http.Request) {
+			t.Errorf("%s: a request was sent", topic)
+		})})
+		succeed(t, err)
+		err = hooks.Publish(t.Context(), []relay.Message{{Topic: topic, Type: "order.placed"}})[0]
+		if !relay.IsBackpressure(err) || !strings.Contains(err.Error(), "no secret") {
+			t.Errorf("%s: got %v, want the topic to wait for a secret", topic, err)
+		}
+		succeed(t, hooks.Close())
+	}
 }
 
 func TestOwnSignature(t *testing.T) {
