@@ -72,6 +72,11 @@ func (r *Relay) claimDestination(ctx context.Context, stamp int64, stored *contr
 	if err := r.awaitRivals(ctx, own); err != nil {
 		return err
 	}
+	if unbinds && slices.Equal(r.brokers, control.Brokers{control.Discard}) {
+		if err := r.requireNoneParked(ctx, stored.Destination); err != nil {
+			return err
+		}
+	}
 	if err := r.storeConfirmation(ctx, own); err != nil {
 		return err
 	}
@@ -91,6 +96,17 @@ func (r *Relay) claimDestination(ctx context.Context, stamp int64, stored *contr
 		r.targets.agreed.Store(targets)
 	}
 	return err
+}
+
+// requireNoneParked refuses to take over while the former relays have left parked messages. A connector that publishes in
+// their place reads only the ready table. A scheduled message is inserted there when it is due, but the others are not.
+func (r *Relay) requireNoneParked(ctx context.Context, former control.Brokers) error {
+	s, err := r.engine.Stats(ctx, r.db, 1)
+	if err != nil || s.Retry+s.Held+s.Shelved+s.Dead == 0 {
+		return err
+	}
+	return destinationError(fmt.Sprintf("retry, held, shelved or dead messages still wait for %s, and a connector such as Debezium does not see them, so this relay would lose them: "+
+		"run the former relay, end all pauses and requeue the dead letters until outbox status shows none, or give them up with outbox discard", former))
 }
 
 // rivals returns the relay's rivals. If it replaces one that has long been silent, it takes that off the list of relays.

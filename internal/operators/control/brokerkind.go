@@ -12,12 +12,15 @@ const OtherBroker = "other"
 // Database is the kind of a publisher that stores messages in another outbox, its target.
 const Database = "database"
 
+// Discard is the kind of the publisher that drops every message.
+const Discard = "discard"
+
 // Subscribers is the kind of the publisher that leaves messages to the outbox's subscribers.
 const Subscribers = "subscribers"
 
 // isLocal reports whether this kind of broker sends messages to no consumer.
 func isLocal(kind string) bool {
-	return kind == "stdout" || kind == "file" || kind == "discard" || kind == Subscribers
+	return kind == "stdout" || kind == "file" || kind == Discard || kind == Subscribers
 }
 
 const module = "github.com/outbox-suite/outbox/"
@@ -25,7 +28,7 @@ const module = "github.com/outbox-suite/outbox/"
 // brokerKinds holds the kinds. Relays of different releases compare them, so never change one.
 var brokerKinds = map[string]string{
 	"publish/amqp1.Publisher":          "amqp1",
-	"publish/discard.publisher":        "discard",
+	"publish/discard.publisher":        Discard,
 	"publish/file.Publisher":           "file",
 	"publish/file.Stream":              "stdout",
 	"publish/kafka.Publisher":          "kafka",

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/publish/discard"
@@ -68,4 +69,53 @@ func testDifferentBrokers(f *Fixture) {
 	f.OK(job(discard.New(), "kafka"))
 	f.OK(job(stream, ""))
 	f.Is("audit entries", f.Count(`SELECT COUNT(*) FROM {audit}`), 2)
+}
+
+// testHousekeeperTakesOver replaces a broker by a relay that discards, as in a switch to Debezium.
+func testHousekeeperTakesOver(f *Fixture) {
+	box := f.Box(f.DB)
+	job := func(p relay.Publisher) error {
+		r, err := relay.New(box, p, relay.Config{UntilEmpty: true, TakeOver: "kafka", PollMax: 100 * time.Millisecond})
+		f.OK(err)
+		return r.Run(f.Context())
+	}
+	bind := func() {
+		stored, err := control.ReadSettings(f.Context(), f.Store, f.DB)
+		f.OK(err)
+		f.OK(stored.Bind(f.Context(), f.Store, f.DB, control.Brokers{"kafka"}))
+	}
+	leave := func(state string) {
+		f.Clear()
+		m := Message("a", "k")
+		f.Insert(m)
+		lease := f.Claim(m.Lane, "former")
+		if state == dialect.Shelved {
+			f.shelve(lease, 1, "a")
+		} else {
+			f.Park(lease, state == dialect.Dead, "a")
+		}
+		f.OK(f.Store.Release(f.Context(), f.DB, lease))
+		f.Is("the "+state+" messages", f.Count(`SELECT COUNT(*) FROM {parked}`), 1)
+	}
+
+	for _, state := range []string{dialect.Retry, dialect.Shelved, dialect.Dead} {
+		bind()
+		leave(state)
+		f.Says(job(discard.New()), "still wait for kafka", "run the former relay")
+		f.Is("the "+state+" messages after the refusal", f.Count(`SELECT COUNT(*) FROM {parked}`), 1)
+	}
+
+	f.Clear()
+	f.schedule(0, 1, time.Hour)
+	f.Insert(lettered("x")...)
+	f.OK(job(discard.New()))
+	f.Is("the ready messages after the takeover", f.Count(`SELECT COUNT(*) FROM {ready}`), 0)
+
+	leave(dialect.Dead)
+	f.OK(job(discard.New())) // a restart takes nothing over
+
+	bind()
+	stream, err := file.NewStream(io.Discard, file.Config{})
+	f.OK(err)
+	f.OK(job(stream)) // it publishes parked messages too
 }
