@@ -13,7 +13,8 @@ const allFields = "*"
 
 // chooseBody returns d with the body that Config.BodyField asks for.
 func (c *Config) chooseBody(d *Delivery) (*Delivery, error) {
-	if d.BodyField == "" || isOurs(d.Attributes) {
+	// An outbox's event names its own body, unless another library has published it.
+	if d.BodyField == "" || isOurs(d.Attributes) && (d.Body != nil || find(d.Attributes, "nodata") != "") {
 		return d, nil
 	}
 	i := slices.IndexFunc(d.Headers, func(h cloudevents.Attribute) bool { return h.Name == c.BodyField })

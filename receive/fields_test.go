@@ -11,6 +11,10 @@ func TestBodyIsNeverChanged(t *testing.T) {
 	text := func(data string) receive.Delivery {
 		return receive.Delivery{Body: []byte(`{"specversion":"1.0","id":"1","source":"/s","type":"t","datacontenttype":"text/plain","data":"` + data + `"}`)}
 	}
+	ours := func(body []byte, more ...string) receive.Delivery {
+		fields := foreign(append(more, "lane", "0", "topic", "t", "sequence", "1", "body", "b")...)
+		return receive.Delivery{BodyField: "data", Body: body, Attributes: fields, Headers: fields}
+	}
 	for name, c := range map[string]struct {
 		in                    receive.Delivery
 		payload, data, reason string // data is a header
@@ -19,6 +23,10 @@ func TestBodyIsNeverChanged(t *testing.T) {
 		"FieldAndData":  {in: receive.Delivery{BodyField: "data", Body: []byte("d"), Headers: pairs("body", "b")}, payload: "b", data: "d"},
 		"OnlyData":      {in: receive.Delivery{BodyField: "data", Body: []byte("d")}, payload: "d"},
 		"EventsField":   {in: receive.Delivery{BodyField: "data", Attributes: foreign("body", "b"), Headers: foreign("body", "b")}, payload: "b"},
+		"OurField":      {in: ours(nil), payload: "b"},
+		"OurData":       {in: ours([]byte("d")), payload: "d"},
+		"OurEmptyData":  {in: ours([]byte{})},
+		"OurNoData":     {in: ours(nil, "nodata", "true")},
 		"NoField":       {in: receive.Delivery{BodyField: "*", Body: []byte("{}")}, reason: `lacks the field "body"`},
 		"OtherBroker":   {in: receive.Delivery{Body: []byte("d"), Headers: pairs("body", "b")}, payload: "d"},
 		"BadByte":       {in: text("\xff"), reason: "data_base64"},

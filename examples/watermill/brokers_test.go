@@ -44,6 +44,7 @@ type broker struct {
 	ourPublisher    relay.Publisher
 	ourSource       receive.Source
 	bodyField       string
+	kind            Broker
 }
 
 func TestKafka(t *testing.T) {
@@ -65,7 +66,7 @@ func onKafka(t *testing.T, address string) broker {
 	closeAfter(t, ours)
 	source, err := kafka.NewSource(address, kafka.SourceConfig{Topics: []string{topic}})
 	check(t, err)
-	return broker{kafkaPublisher(t, address), subscriber, ours, source, ""}
+	return broker{kafkaPublisher(t, address), subscriber, ours, source, "", Kafka}
 }
 
 func kafkaPublisher(t *testing.T, address string) message.Publisher {
@@ -102,7 +103,7 @@ func onRabbitMQ(t *testing.T, url string) broker {
 	closeAfter(t, ours)
 	source, err := rabbitmq.NewSource(url, rabbitmq.SourceConfig{}, amqp.Config{})
 	check(t, err)
-	return broker{rabbitPublisher(t, cfg), subscriber, ours, source, ""}
+	return broker{rabbitPublisher(t, cfg), subscriber, ours, source, "", RabbitMQ}
 }
 
 func rabbitPublisher(t *testing.T, cfg wamqp.Config) message.Publisher {
@@ -140,7 +141,7 @@ func onRedis(t *testing.T, marshaller redisstream.Marshaller) broker {
 	closeAfter(t, ours)
 	source, err := redis.NewSource(options(), redis.SourceConfig{Streams: []string{topic}})
 	check(t, err)
-	return broker{theirs, subscriber, ours, source, "payload"}
+	return broker{theirs, subscriber, ours, source, "payload", Redis}
 }
 
 // patient returns a context that bounds a hang.

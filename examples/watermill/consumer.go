@@ -1,6 +1,8 @@
 package watermill
 
 import (
+	"strings"
+
 	"github.com/ThreeDotsLabs/watermill-redisstream/pkg/redisstream"
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -17,7 +19,7 @@ func ConfigureConsumer(cfg *consumer.Config) {
 // RedisFields is a marshaller for producers whose entries a consumer reads.
 type RedisFields struct{}
 
-// Marshal adds the name and the key as fields of their own.
+// Marshal adds the name, the key and the attributes of [Through] as fields of their own.
 func (RedisFields) Marshal(topic string, msg *message.Message) (map[string]any, error) {
 	fields, err := redisstream.DefaultMarshallerUnmarshaller{}.Marshal(topic, msg)
 	if err != nil {
@@ -25,5 +27,10 @@ func (RedisFields) Marshal(topic string, msg *message.Message) (map[string]any, 
 	}
 	fields["name"] = msg.Metadata.Get("name")
 	fields["key"] = msg.Metadata.Get("key")
+	for name, value := range msg.Metadata {
+		if name, ok := strings.CutPrefix(name, string(Redis)); ok && fields[name] == nil {
+			fields[name] = value
+		}
+	}
 	return fields, nil
 }

@@ -32,13 +32,14 @@ func testMove(t *testing.T, b broker) {
 	router := subscribe(t, b, l)
 	sendWithWatermill(t, b.theirPublisher, 1, 2)
 	l.expect(1, 2)
-	sendWithOutbox(t, Through(&flaky{Publisher: b.theirPublisher}), 3, 4, 5, marker)
+	sendWithOutbox(t, Through(&flaky{Publisher: b.theirPublisher}, b.kind), 3, 4, 5, marker)
 	l.expect(3, 4, 5, marker)
 	check(t, router.Close())
 	check(t, b.theirSubscriber.Close())
 
 	sendWithWatermill(t, twice{b.theirPublisher}, 6, 7)
-	sendWithOutbox(t, Through(twice{b.theirPublisher}), 8, 9)
+	sendWithOutbox(t, Through(twice{b.theirPublisher}, b.kind), 8)
+	sendWithOutbox(t, both(Through(b.theirPublisher, b.kind), b.ourPublisher), 9)
 	sendWithOutbox(t, b.ourPublisher, 10, 11)
 	c := newConsumer(t, b)
 	consumer.Handle(c, events.Paid, func(ctx context.Context, _ *sql.Tx, paid events.OrderPaid) error {
@@ -184,6 +185,16 @@ func (f *flaky) Publish(topic string, messages ...*message.Message) error {
 		return errors.New("the broker is down")
 	}
 	return f.Publisher.Publish(topic, messages...)
+}
+
+// both sends each message with two publishers, as a retry or a replay does when one has replaced the other.
+func both(old, next relay.Publisher) relay.PublisherFunc {
+	return func(ctx context.Context, messages []relay.Message) []error {
+		if errs := old.Publish(ctx, messages); errors.Join(errs...) != nil {
+			return errs
+		}
+		return next.Publish(ctx, messages)
+	}
 }
 
 // twice publishes a duplicate of each message.

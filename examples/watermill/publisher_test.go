@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -42,8 +43,12 @@ func TestThroughKeepsIDAndHeaders(t *testing.T) {
 	m := newMessage(topic, "a")
 	m.Headers = map[string]string{"correlation_id": "7"}
 	var got *message.Message
-	publisher := Through(observer(func(msg *message.Message) { got = msg }))
+	publisher := Through(observer(func(msg *message.Message) { got = msg }), Kafka)
 	check(t, publisher.Publish(t.Context(), []relay.Message{m})[0])
+	if id := got.Metadata.Get("ce_id"); id != m.ID.String() {
+		t.Errorf("got the event %q, want %s", id, m.ID)
+	}
+	maps.DeleteFunc(got.Metadata, func(name, _ string) bool { return strings.HasPrefix(name, "ce_") })
 	want := message.Metadata{"correlation_id": "7", "name": "paid", "key": "a"}
 	if got.UUID != m.ID.String() || !maps.Equal(got.Metadata, want) {
 		t.Errorf("got %s with %v, want %s with %v", got.UUID, got.Metadata, m.ID, want)
@@ -53,7 +58,7 @@ func TestThroughKeepsIDAndHeaders(t *testing.T) {
 func TestThroughStopsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	publisher := Through(observer(func(*message.Message) { cancel() }))
+	publisher := Through(observer(func(*message.Message) { cancel() }), Kafka)
 	errs := publisher.Publish(ctx, []relay.Message{newMessage(topic, "a"), newMessage(topic, "b")})
 	if errs[0] != nil || !errors.Is(errs[1], context.Canceled) {
 		t.Errorf("got %v, want only the first message published", errs)
@@ -70,7 +75,7 @@ func TestKafkaWaitsForAllReplicas(t *testing.T) {
 		all.Store(r.(*kmsg.ProduceRequest).Acks == -1)
 		return nil, nil, false
 	})
-	sendWithOutbox(t, Through(kafkaPublisher(t, cluster.ListenAddrs()[0])), 1)
+	sendWithOutbox(t, Through(kafkaPublisher(t, cluster.ListenAddrs()[0]), Kafka), 1)
 	if !all.Load() {
 		t.Error("the publisher does not ask for acks=all")
 	}
@@ -115,7 +120,7 @@ func testFullQueue(t *testing.T, url string) {
 	check(t, err)
 	closeAfter(t, subscriber)
 	check(t, subscriber.SubscribeInitialize(queue))
-	publisher := Through(rabbitPublisher(t, cfg))
+	publisher := Through(rabbitPublisher(t, cfg), RabbitMQ)
 	errs := publisher.Publish(t.Context(), []relay.Message{newMessage(queue, "a"), newMessage(queue, "b")})
 	if errs[0] != nil || !relay.IsUnavailable(errs[1]) {
 		t.Errorf("got %v, want the first message published and the second unavailable", errs)
