@@ -161,6 +161,7 @@ func (l *link) tryCatchUp(opts receive.CatchUpOptions) (result receive.CatchUpRe
 // runCatchUp is like tryCatchUp, in any goroutine.
 func (l *link) runCatchUp(from receive.Producer, opts receive.CatchUpOptions) (receive.CatchUpResult, error) {
 	opts.Who, opts.Since = "Zoë", cmp.Or(opts.Since, l.since)
+	opts.BeforeFirstRun = true // the scenarios move messages back in time
 	result, err := receive.CatchUp(l.t.ctx, from, l.mender, opts)
 	result.Since = time.Time{}
 	return result, err

@@ -197,7 +197,7 @@ func catchUpAndWait(stdin io.Reader, out *json.Encoder, d dialect.Dialect, db *s
 	if err := errors.Join(fromErr, toErr, out.Encode(fromChild{Up: true})); err != nil {
 		return err
 	}
-	opts := receive.CatchUpOptions{Since: spec.CatchUp.Since, Again: true, Who: "child"}
+	opts := receive.CatchUpOptions{Since: spec.CatchUp.Since, Again: true, BeforeFirstRun: true, Who: "child"}
 	if _, err := receive.CatchUp(context.Background(), receive.Producer{Outbox: from, Topics: []string{linkTopic}}, to, opts); err != nil {
 		return err
 	}

@@ -24,6 +24,9 @@ type CatchUpOptions struct {
 	// Again also repairs the keys that have gone on. The consumer gets each from its first missing message to its newest. So it
 	// handles the newer ones a second time, under new ids and with the header "replayof".
 	Again bool
+	// BeforeFirstRun allows messages from before the consumer's first run. Without it, CatchUp fails and stores nothing if it finds one
+	// that the consumer lacks: that may never have been meant for it. A consumer with a Start needs no such permission.
+	BeforeFirstRun bool
 	// DryRun counts, and changes nothing.
 	DryRun bool
 	// Who and Reason go into the consumer's audit log. Who is required, except in a dry run.
@@ -137,11 +140,22 @@ func (c *comparison) remark(ctx context.Context) error {
 	if c.opts.Note != nil && note != "" {
 		c.opts.Note(note)
 	}
-	if c.opts.Note != nil && c.older > 0 {
-		c.opts.Note(fmt.Sprintf("%d of the missing messages are from before the consumer's first run at %s: to leave those out, begin the span there",
-			c.older, c.firstRun.UTC().Format(time.RFC3339Nano)))
-	}
 	return c.from.wrap(err)
+}
+
+// refuseOlder fails if the plan has messages from before the consumer's first run. To leave them out instead would let their
+// keys go on, and a consumer that needs them could no longer get them in order.
+func (c *comparison) refuseOlder() error {
+	if c.older == 0 {
+		return nil
+	}
+	first := c.firstRun.UTC().Format(time.RFC3339Nano)
+	remedy := "give --since " + first
+	if !c.result.Since.Before(c.firstRun) {
+		remedy = "first let the consumer take what waits at its broker"
+	}
+	return fmt.Errorf("%w: %d of the missing messages are from before the consumer's first run at %s, and may not be meant for it: "+
+		"to leave them out, %s; to get them, give --before-first-run or set BeforeFirstRun", outbox.ErrInvalid, c.older, first, remedy)
 }
 
 // checkCatchUp fails unless r's outbox is a consumer's. A producer's relay would send the messages to everybody.
@@ -179,6 +193,9 @@ func catchUpFlags(from *Producer, opts CatchUpOptions) string {
 	if opts.Again {
 		flags = append(flags, "--again")
 	}
+	if opts.BeforeFirstRun {
+		flags = append(flags, "--before-first-run")
+	}
 	return fmt.Sprintf("%s (from the outbox %s on %s)", strings.Join(flags, " "), from.Outbox.Tables().Prefix, from.Outbox.Dialect().Name())
 }
 
@@ -192,6 +209,9 @@ func (c *comparison) run(ctx context.Context, h *hold.Hold) (err error) {
 		return c.from.wrap(err)
 	}
 	if err := c.plan(ctx); err != nil {
+		return err
+	}
+	if err := c.refuseOlder(); err != nil {
 		return err
 	}
 	return c.fill(ctx, h)

@@ -249,6 +249,56 @@ func TestCatchUpPassesNoMessageOnItsWay(t *testing.T) {
 	})
 }
 
+// wantRefusal checks that a catch-up and its dry run both fail.
+func (f *fixture) wantRefusal(from *shipper, opts receive.CatchUpOptions, want string) {
+	f.t.Helper()
+	opts.Who = "ann"
+	for _, opts.DryRun = range []bool{true, false} {
+		result, err := receive.CatchUp(f.t.Context(), from.producer(), f.o, opts)
+		if !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), want) {
+			f.t.Errorf("got %+v and %v, want %q", result, err, want)
+		}
+	}
+}
+
+func TestCatchUpReachesBeforeTheFirstRunOnlyIfAsked(t *testing.T) {
+	for name, c := range map[string]struct {
+		waiting int64         // at the broker
+		back    time.Duration // from the first run to the span's beginning
+		remedy  string
+		asked   bool
+		want    map[string][]int
+	}{
+		"in the span":            {0, time.Hour, "give --since 2000-01-01T00:00:01", false, map[string][]int{"k": {2}}},
+		"in the span, and asked": {0, time.Hour, "--before-first-run", true, map[string][]int{"k": {1, 2}, "old": {1}, "": {1}}},
+		"in a backlog":           {1, 0, "take what waits", false, map[string][]int{"k": {2}}},
+		"in a backlog and asked": {1, 0, "--before-first-run", true, map[string][]int{"k": {1, 2}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				p := newShipper(t)
+				p.ship("k", "old", "")
+				firstRun := time.Now()
+				f := start(t, receive.Config{})
+				f.calls <- func(_ context.Context, sink receive.Sink) error { sink.Waiting(c.waiting); return nil }
+				time.Sleep(time.Minute)
+				p.ship("k")
+				opts := receive.CatchUpOptions{Since: firstRun.Add(-c.back)}
+				f.wantRefusal(p, opts, c.remedy)
+				f.wantStepsByKey(nil)
+
+				if opts.BeforeFirstRun = c.asked; !c.asked {
+					opts.Since = firstRun
+					f.join()
+					time.Sleep(time.Minute) // for its report
+				}
+				f.catchUp(p, opts)
+				f.wantStepsByKey(c.want)
+			})
+		})
+	}
+}
+
 func TestCatchUpFillsBehindRevisions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p, f := newShipper(t), start(t, receive.Config{})

@@ -28,7 +28,7 @@ type comparison struct {
 	forgotten int64 // the inbox may lack the messages before this time
 	unkept    int64 // see [donelog.Horizon]
 
-	firstRun time.Time // see [reception.Consumer.FirstRun]
+	firstRun time.Time // see [reception.Consumer.FirstRun]; zero if older messages are allowed
 	older    int       // the missing messages from before it
 
 	keyed    *spool.Spool[logged] // by key, and in each key's order
@@ -43,6 +43,7 @@ type logged struct {
 	ID       [16]byte
 	Need     need
 	Revision bool
+	Older    bool // than the consumer's first run
 }
 
 // A need says whether the consumer must get a message. Of two that one message has, the lower counts.
@@ -93,13 +94,14 @@ func (c *comparison) plan(ctx context.Context) error {
 	if err := c.log.Waiting(ctx, func(page []donelog.Entry) error { return c.noteWaiting(ctx, page) }); err != nil {
 		return c.from.wrap(err)
 	}
-	if err := c.log.Walk(ctx, donelog.Span{Since: since}, func(page []donelog.Entry) error { return c.noteDone(ctx, page, missing) }); err != nil {
+	err := c.log.Walk(ctx, donelog.Span{Since: since}, func(page []donelog.Entry) error { return c.noteDone(ctx, page, missing, c.result.Since) })
+	if err != nil {
 		return c.from.wrap(err)
 	}
 	// A message that the broker has yet to deliver must not come behind the newer ones that are filled in.
-	if unread := c.log.From(latest(c.unreadSince(), start)); unread < since && len(c.affected) > 0 {
-		err := c.log.Walk(ctx, donelog.Span{Since: unread, Until: since}, func(page []donelog.Entry) error {
-			return c.noteDone(ctx, slices.DeleteFunc(page, func(e donelog.Entry) bool { return !e.Key.Valid || !c.affected[e.Key.V] }), early)
+	if unread := latest(c.unreadSince(), start); c.log.From(unread) < since && len(c.affected) > 0 {
+		err := c.log.Walk(ctx, donelog.Span{Since: c.log.From(unread), Until: since}, func(page []donelog.Entry) error {
+			return c.noteDone(ctx, slices.DeleteFunc(page, func(e donelog.Entry) bool { return !e.Key.Valid || !c.affected[e.Key.V] }), early, unread)
 		})
 		if err != nil {
 			return c.from.wrap(err)
@@ -127,7 +129,7 @@ func (c *comparison) learn(ctx context.Context) error {
 	if err == nil {
 		c.revisions, err = c.consumer.UsesRevisions(ctx)
 	}
-	if err == nil {
+	if err == nil && !c.opts.BeforeFirstRun {
 		c.firstRun, err = c.consumer.FirstRun(ctx)
 	}
 	c.unkept, c.forgotten = horizon.Unkept, c.log.Opened-memory.Microseconds()
@@ -173,13 +175,13 @@ func (c *comparison) noteWaiting(ctx context.Context, page []donelog.Entry) erro
 	unsettled, _, err := c.lacked(ctx, page, c.log.Stalled)
 	c.result.Unsettled += len(unsettled)
 	for i := range page {
-		c.note(&page[i], unneeded)
+		c.note(&page[i], unneeded, false)
 	}
 	return err
 }
 
-// noteDone notes a page of the log. The published messages that the consumer lacks get the given need.
-func (c *comparison) noteDone(ctx context.Context, page []donelog.Entry, ifLacked need) error {
+// noteDone notes a page of a walk that begins at since. The published messages that the consumer lacks get the given need.
+func (c *comparison) noteDone(ctx context.Context, page []donelog.Entry, ifLacked need, since time.Time) error {
 	lacks, published, err := c.lacked(ctx, page, func(e *donelog.Entry) bool { return e.Published })
 	if ifLacked == missing {
 		c.result.Published += published
@@ -195,22 +197,24 @@ func (c *comparison) noteDone(ctx context.Context, page []donelog.Entry, ifLacke
 		case ifLacked == missing:
 			c.result.Forgotten++
 		}
-		if need == missing && c.log.Latest(e.At).Before(c.firstRun) {
+		// A span that begins at the first run must pass, even if the producer's clock is ahead.
+		older := since.Before(c.firstRun) && c.log.Latest(e.At).Before(c.firstRun)
+		if need == missing && older {
 			c.older++
 		}
-		c.note(e, need)
+		c.note(e, need, older)
 	}
 	return err
 }
 
-func (c *comparison) note(e *donelog.Entry, n need) {
+func (c *comparison) note(e *donelog.Entry, n need, older bool) {
 	if !e.Key.Valid {
 		if n == missing {
 			c.steps.Add(step{First: e.Seq, Seq: e.Seq, ID: e.ID})
 		}
 		return
 	}
-	c.keyed.Add(logged{Key: e.Key.V, Seq: e.Seq, ID: e.ID, Need: n, Revision: e.Revision > 0})
+	c.keyed.Add(logged{Key: e.Key.V, Seq: e.Seq, ID: e.ID, Need: n, Revision: e.Revision > 0, Older: older})
 	if n == missing {
 		c.affected[e.Key.V] = true
 	}
@@ -285,6 +289,9 @@ func (c *comparison) planKey(messages []logged, has map[[16]byte]bool) {
 	left := 0
 	for i, m := range messages {
 		wanted := m.Need == missing || m.Need == early && i > newest
+		if wanted && m.Need == early && m.Older {
+			c.older++
+		}
 		switch {
 		case run && i >= first && (wanted || m.Need == unneeded && has[m.ID]):
 			c.steps.Add(step{First: messages[first].Seq, Seq: m.Seq, ID: m.ID, Run: true, Repeat: !wanted, Key: m.Key})

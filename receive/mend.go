@@ -155,7 +155,7 @@ func (r *Receiver) mend(ctx context.Context, since time.Time) (filled int, doubt
 	for i := range r.cfg.Producers {
 		from := &r.cfg.Producers[i]
 		for try := 1; ; try++ {
-			c := newComparison(r, from, CatchUpOptions{Since: since})
+			c := newComparison(r, from, CatchUpOptions{Since: since, BeforeFirstRun: true}) // the source has dated the loss
 			err := c.run(ctx, h)
 			result := c.result
 			filled += result.Filled
@@ -178,7 +178,7 @@ func (r *Receiver) mend(ctx context.Context, since time.Time) (filled int, doubt
 func (r *Receiver) lacksSince(ctx context.Context, since time.Time) []string {
 	lacks := 0
 	for i := range r.cfg.Producers {
-		c := newComparison(r, &r.cfg.Producers[i], CatchUpOptions{Since: since})
+		c := newComparison(r, &r.cfg.Producers[i], CatchUpOptions{Since: since, BeforeFirstRun: true})
 		if err := c.run(ctx, nil); err != nil {
 			return []string{err.Error()}
 		}

@@ -67,8 +67,8 @@ type VerifyResult struct {
 	Handled, Ignored, Dead, Discarded, Waiting, Missing, Unknown int
 	// BeforeStart counts the messages that the consumer lacks because they are older than its Start. They are not in Published.
 	BeforeStart int
-	// FirstRun is set if messages are unknown because they are older than the consumer's first run. A catch-up from an
-	// earlier time gives them to the consumer.
+	// FirstRun is set if messages are unknown because they are older than the consumer's first run. A catch-up with
+	// BeforeFirstRun gives them to the consumer.
 	FirstRun time.Time
 	// Doubts says in sentences why messages are unknown, or why the counts may lack some.
 	Doubts []string

@@ -367,16 +367,8 @@ func TestVerifyCallsNothingMissingThatIsOlderThanTheConsumer(t *testing.T) {
 		a.caughtUp()
 		v := a.want(receive.NotHandled, 1, "dropped:unknown lost:missing", "before the consumer's first run")
 
-		var notes []string
-		opts := receive.CatchUpOptions{Since: a.opts.Since, DryRun: true, Note: func(note string) { notes = append(notes, note) }}
-		_, err := receive.CatchUp(t.Context(), a.p.producer(), a.o, opts)
-		a.must(err)
-		opts.Since, opts.DryRun, opts.Who = v.FirstRun, false, "ann"
-		_, err = receive.CatchUp(t.Context(), a.p.producer(), a.o, opts)
-		a.must(err)
-		if len(notes) != 1 || !strings.HasPrefix(notes[0], "1 of the missing messages are from before") {
-			t.Errorf("got the notes %q, want one from the dry run", notes)
-		}
+		a.wantRefusal(a.p, receive.CatchUpOptions{Since: a.opts.Since}, "1 of the missing messages are from before")
+		a.catchUp(a.p, receive.CatchUpOptions{Since: v.FirstRun})
 		a.handle()
 		a.want(receive.CannotKnow, 2, "dropped:unknown", "before the consumer's first run")
 		a.opts.Since = v.FirstRun

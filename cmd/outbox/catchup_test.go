@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance/containers"
@@ -201,6 +202,24 @@ func TestCatchUpPrintsItsRepair(t *testing.T) {
 		shows(t, paste(s, lines[0]), "1 filled, 1 repeated, 0 left")
 		cmdtest.WriteFile(t, "b.db", before)
 	}
+}
+
+func TestCatchUpBeforeTheFirstRun(t *testing.T) {
+	t.Parallel()
+	platform.NeedsUnix(t, "a shell runs the command")
+	g := &gap{t, cmdtest.Migrated(t), newBilling(t), cmdtest.With(t, map[string]string{})}
+	g.send(newBilling(t), "orders", "a1", "b1")
+	execSQL(g.producer, "UPDATE outbox_done SET done_at = done_at - 600000000")
+	g.send(g.consumer, "orders", "a2")
+	report := fmt.Sprintf(`{"source":"queue","gate":"closed","since":%q}`, time.Now().Add(-5*time.Minute).Format(time.RFC3339))
+	execSQL(g.consumer, "UPDATE billing_receiver SET report = '"+report+"'")
+
+	g.operator.Fails(cli.ExitUsage, "", g.line("catch-up", "--again"), "2 of the missing messages", "give --since ", "--before-first-run")
+	g.handles("a2")
+	r := ends(g.operator, cli.ExitFinding, g.line("catch-up", "--before-first-run"), "1 filled")
+	shows(t, paste(g.operator, suggested(inText, r.Out)[0]), "1 filled, 1 repeated")
+	g.handles("a1 a2 b1")
+	g.consumer.Says(cli.ExitOK, "audit --json", "--again --before-first-run")
 }
 
 func TestCatchUpHidesSecrets(t *testing.T) {

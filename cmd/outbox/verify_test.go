@@ -149,6 +149,7 @@ func TestVerifyPrintsItsCatchUp(t *testing.T) {
 	if len(lines) != 1 {
 		t.Fatalf("it suggests %q, want one command", lines)
 	}
+	shows(t, r.Out, "Those need --again")
 	g.operator.Env["UNSET"] = "discard:"
 	shows(t, paste(g.operator, lines[0]+" --again"), "3 filled")
 }

@@ -299,7 +299,7 @@ func (r *run) stateOf(e *donelog.Entry, fate reception.Fate, replayed int64) (St
 	state, doubt := r.arrival.stateOf(published)
 	if state == Missing && published.Before(r.firstRun) { // a restore of an empty database looks the same
 		return Unknown, "messages from before the consumer's first run at " + r.firstRun.UTC().Format(time.RFC3339Nano) +
-			", which it may never have been meant to get (begin the span there, or catch up if it needs them)"
+			", which it may never have been meant to get (begin the span there, or catch up with --before-first-run if it needs them)"
 	}
 	return state, doubt
 }

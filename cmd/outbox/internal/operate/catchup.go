@@ -25,8 +25,9 @@ consumer's outbox. No other consumer gets anything. The consumer may keep runnin
 receivers wait meanwhile. After an interruption, run the command again. It stores
 nothing twice.
 
-Nothing comes from before the consumer's --start. Without one, it also gets messages
-from before its first run, if --since reaches back so far. A dry run counts those.
+Nothing comes from before the consumer's --start. Without one, the command stores nothing
+if it finds missing messages from before the consumer's first run, which may not be
+meant for it. Then begin the span at that run, or add --before-first-run to get them.
 
 No key goes back to an older state. If the consumer has a newer message of a key, the
 command leaves that key alone, lists it, and exits with 3. With --again, the consumer
@@ -45,7 +46,7 @@ The consumer's user needs the roles of operator, relay and consumer.` + scope.Pa
     --to 'sqlite:billing.db#prefix=billing' --since 2026-01-31T15:04:05Z`,
 	FlagGroups: []cli.FlagGroup{
 		{Title: "Common flags", Names: "from to topic since"},
-		{Title: "Catch-up flags", Names: "dry-run again max-payload"},
+		{Title: "Catch-up flags", Names: "dry-run again before-first-run max-payload"},
 	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		c := &catchUp{pair: scope.PairFlags{Fills: true}}
@@ -53,6 +54,7 @@ The consumer's user needs the roles of operator, relay and consumer.` + scope.Pa
 		c.by.flags(fs)
 		fs.Func("since", "the `time` before the first missing message was published: 2h or 2026-01-31T15:04:05Z", timeFlag(&c.opts.Since))
 		fs.BoolVar(&c.opts.Again, "again", false, "also repair the keys that have gone on; the consumer handles their newer messages again")
+		fs.BoolVar(&c.opts.BeforeFirstRun, "before-first-run", false, "also store messages that are older than the consumer's first run")
 		fs.BoolVar(&c.opts.DryRun, "dry-run", false, "count the messages without storing them")
 		cli.NumberFlag(fs, &c.opts.MaxPayload, "max-payload", "the consumer's largest payload in `bytes`; default: that of the shop file, or 4194304")
 		fs.BoolVar(&c.asJSON, "json", false, "print a JSON object with the numbers, the keys that are left, and the doubts")
@@ -156,6 +158,9 @@ func (c *catchUp) advise(report *catchUpReport, pair *scope.Pair) {
 		report.advice = "The producer has erased or purged a newer message of each, so it cannot follow again. Send their state from the producer's own data."
 	default:
 		flags := sinceFlag(c.opts.Since)
+		if c.opts.BeforeFirstRun {
+			flags += " --before-first-run"
+		}
 		if c.opts.MaxPayload != 0 {
 			flags += " --max-payload " + strconv.Itoa(c.opts.MaxPayload)
 		}

@@ -159,6 +159,7 @@ func (v *verify) text(result receive.VerifyResult, pair *scope.Pair, listed bool
 	if result.Missing > 0 {
 		since := cmp.Or(result.FirstRun, v.opts.Since) // the consumer may not want older ones
 		text.WriteString("To get the missing ones, run " + pair.Command("catch-up", sinceFlag(since)).String() + "\n")
+		text.WriteString("It lists the keys that have newer messages at the consumer. Those need --again, which repeats the newer ones.\n")
 	}
 	if result.Waiting > 0 && result.Verdict() == receive.CannotKnow {
 		text.WriteString("Some still wait: verify again later.\n")
