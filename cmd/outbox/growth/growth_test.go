@@ -25,6 +25,8 @@ type need int
 const (
 	// flat is for a job that concerns a few messages: the others cost nothing.
 	flat need = iota
+	// search is for a job that concerns a few messages, which no index finds. The server reads the others, but does not send them.
+	search
 	// linear is for a job that concerns them all. Each costs the same reads at both sizes, and they share statements.
 	linear
 )
@@ -33,9 +35,11 @@ const (
 // It allows for a deeper index, a heartbeat, a poll and the buffers of a further connection.
 func (s step) bound(c cost, e engine) cost {
 	most := cost{reads: int64(float64(c.reads)*e.leeway) + 500, statements: c.statements + 30, memory: c.memory + 1<<20}
-	if s.need == linear {
+	if s.need != flat {
 		// Past a page of matches, a command and its notes read the whole parked table, up to three times.
 		most.reads = most.reads*large/small + 6*large
+	}
+	if s.need == linear {
 		// A statement for each message or key is too many. A batch takes a transaction in each lane.
 		most.statements += (large - small) * max(s.groups, 1) / 4
 		// The small size does not fill all buffers. The messages themselves would take 6 MiB or more.

@@ -49,8 +49,12 @@ var (
 	news      = group{number: 5, topic: "news"}                                    // go to a subscriber
 )
 
+// early is the id of a message that is older than all groups.
+const early = "00000000-0006-7000-8000-000000000000"
+
 // Relays get a small batch, so that both sizes fill their windows.
 var steps = []step{
+	{need: flat, line: "enqueue", input: text(`{"topic":"few","type":"t","key":"a"} {"topic":"few","type":"t","key":"b","id":"` + early + `"}`)},
 	{need: linear, line: "enqueue", input: orders.messages, says: `\b$N\b`},
 	{need: linear, line: "relay --publish stdout: --until-empty --batch 100", analyze: true, lists: "orders.changed"},
 	{need: linear, line: "enqueue --tx-size 500", input: mails.messages, says: `\b$N\b`},
@@ -77,6 +81,8 @@ var steps = []step{
 	{need: linear, line: "parked --topic mails --limit $N --json --payload", lists: "mails.changed"},
 	{need: linear, line: "ui --listen 127.0.0.1:0", visit: get("/", "/parked", "/history", "/audit", "/find?id="+orders.id(7))},
 	{need: linear, line: "expire --topic stock --after 9h --dry-run"},
+	{need: search, line: "replay --key a --new-ids", says: `\b1 message replayed`},
+	{need: search, line: "replay --id " + early + " --new-ids", says: `\b1 message replayed`},
 
 	{need: flat, line: "edit --payload-file - --id " + reminders.id(7), input: text(`{"n":0}`), says: `\b1\b`},
 	{need: linear, line: "edit --dry-run", input: reminders.edits, says: `\b$N\b`},

@@ -22,7 +22,8 @@ type Request struct {
 	// Tables names the outbox, so that no other accepts its positions.
 	Tables dialect.Tables
 
-	rules []control.Rule // the pauses and TTLs, once a plan has read them
+	rules   []control.Rule // the pauses and TTLs, once a plan has read them
+	resumed bool
 }
 
 // keepsOrder reports whether the replay must leave each key with its newest message; see newer.go.
@@ -53,10 +54,11 @@ func (s *Source) ForReplay(ctx context.Context, q Request, limit int) (*Set, err
 		q.Cursor.DoneAt, q.Cursor.Pos = q.Cursor.From, 0
 	}
 	return collect(limit, func(set *Set) error {
-		set.rules = q.rules
+		set.rules, set.keys = q.rules, make(places)
 		return s.WalkDone(ctx, q, func(r *Row) bool {
 			if q.rank(r).compare(after) > 0 {
 				set.add(r, q.rank(r))
+				set.noteKey(r)
 			}
 			return !set.full() || !q.inDoneOrder()
 		})

@@ -24,25 +24,33 @@ type member struct {
 type census struct {
 	s     *Source
 	q     *Request
+	keys  places // the keys that matter, or nil for all
 	parts *spool.Spool[member]
 	// again is set if an earlier census has dealt with the copies of the selected messages. This one may see only some of them.
 	again bool
 }
 
-func (s *Source) newCensus(q *Request) *census {
-	return &census{s: s, q: q, parts: spool.New(func(a, b member) int {
+func (s *Source) newCensus(q *Request, keys places) *census {
+	return &census{s: s, q: q, keys: keys, parts: spool.New(func(a, b member) int {
 		return cmp.Or(compareIDs(a.ID, b.ID), cmp.Compare(a.Place, b.Place), cmp.Compare(a.Sent, b.Sent))
 	})}
 }
 
 func (c *census) close() { _ = c.parts.Close() } // it only removes a temporary file
 
-// read adds the rows that are ready after their lane's seq in passed, parked, or done since a time. It raises passed.
-// No table has an index for this, so it reads all of those rows.
+// read adds the keys' rows that are ready after their lane's seq in passed, parked, or done since a time. It raises passed.
+// Only the parked table has an index on keys, so the server searches the others.
 func (c *census) read(ctx context.Context, passed map[int]int64, since int64) error {
-	s, tables := c.s, c.s.tables.WithLetters()
+	if c.keys != nil && len(c.keys) == 0 {
+		return nil
+	}
+	byLane := c.keys.byLane(c.s.lanes)
+	s, tables := c.s, c.s.tables.WithLetters().OfKeys(byLane)
 	visit := func(page []Row) error { return c.addPage(ctx, page) }
 	for lane := range s.lanes { // the tables come in the order in which messages move
+		if c.keys != nil && byLane[lane] == nil {
+			continue
+		}
 		err := s.pages(ctx, Row{Seq: passed[lane]}, func(last Row, n int) ([]Row, error) {
 			return tables.Ready(ctx, dialect.Filter{}, lane, last.Seq, n)
 		}, func(page []Row) error {
@@ -61,8 +69,8 @@ func (c *census) read(ctx context.Context, passed map[int]int64, since int64) er
 	if err != nil {
 		return err
 	}
-	return s.pages(ctx, Row{At: since}, func(last Row, n int) ([]Row, error) {
-		return tables.Done(ctx, dialect.Filter{}, dialect.Cursor{DoneAt: last.At, Pos: last.Pos, Until: now + 1}, n)
+	return s.windowsOf(ctx, dialect.Cursor{DoneAt: since, Until: now + 1}, func(at dialect.Cursor, n int) ([]Row, error) {
+		return tables.Done(ctx, dialect.Filter{}, at, n)
 	}, visit)
 }
 

@@ -29,7 +29,7 @@ func (e *OrderError) Error() string {
 
 // checkNewer returns the number of waiting messages that must follow the plan's, or an [*OrderError].
 func (p *Plan) checkNewer(ctx context.Context) (waiting int, _ error) {
-	c := p.s.newCensus(&p.q)
+	c := p.s.newCensus(&p.q, p.Set.keys)
 	defer c.close()
 	since, sent := int64(math.MaxInt64), int64(planned)
 	err := p.Set.each(func(e entry) {
@@ -83,17 +83,28 @@ const (
 
 var errOutrun = errors.New("new messages keep arriving ahead of the copies, so some keys may be in an old state: resume the replay when there are fewer")
 
-// follow copies the messages that the replay's copies have overtaken, and returns their number, even with an error.
+// copiedKeys returns the keys in which the replay may have made copies, or nil for all.
+func (p *Plan) copiedKeys() places {
+	switch {
+	case p.q.Key.Valid:
+		return places{dialect.KeyHash(p.q.Key.V): 0}
+	case p.q.resumed: // the set lacks the keys of earlier runs
+		return nil
+	}
+	return p.Set.keys
+}
+
+// follow copies the keys' messages that the replay's copies have overtaken, and returns their number, even with an error.
 // Those copies may overtake further ones, so it looks again until it finds none. It takes all from the tables, so a
 // resumed replay also mends the keys of its earlier runs.
-func (s *Source) follow(ctx context.Context, q *Request) (total int, _ error) {
+func (s *Source) follow(ctx context.Context, q *Request, keys places) (total int, _ error) {
 	passed, since := make(map[int]int64), q.Cursor.Begun
 	for round := range mostRounds {
 		began, err := s.tables.Now(ctx)
 		if err != nil {
 			return total, err
 		}
-		c := s.newCensus(q)
+		c := s.newCensus(q, keys)
 		c.again = round > 0
 		var n int
 		if err = c.read(ctx, passed, since-overlap.Microseconds()); err == nil {

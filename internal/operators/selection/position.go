@@ -64,6 +64,7 @@ func (q *Request) Resume(position string) error {
 		n[i] = int64(binary.BigEndian.Uint64(b[8*i:])) //nolint:gosec // the same 64 bits
 	}
 	q.Cursor = dialect.Cursor{DoneAt: n[0], Pos: n[1], From: n[2], Until: n[3], Begun: n[4]}
+	q.resumed = true
 	return nil
 }
 

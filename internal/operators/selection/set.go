@@ -56,6 +56,7 @@ type Set struct {
 	limit   int // 0 means none
 	added   int
 	rules   []control.Rule // for Unpaused
+	keys    places         // a replay's keys, without seqs, or nil if they are more than Step
 }
 
 // An entry names a selected message.
@@ -122,6 +123,17 @@ func (s *Set) add(r *Row, at rank) {
 	e.Paused = paused(r, s.rules)
 	s.entries.Add(e)
 	s.added++
+}
+
+// noteKey adds a row's key to keys.
+func (s *Set) noteKey(r *Row) {
+	if s.keys == nil || !r.Key.Valid {
+		return
+	}
+	s.keys[r.KeyHash], s.keys[dialect.KeyHash(r.Key.V)] = 0, 0 // a copy gets the right hash, even if the row has a wrong one
+	if len(s.keys) > Step {
+		s.keys = nil
+	}
 }
 
 // full reports whether the set has reached its limit.

@@ -39,13 +39,18 @@ func (s *Source) windows(ctx context.Context, q Request, visit func([]Row) error
 	if q.Failed || q.Error != "" {
 		read = tables.DoneWithReason
 	}
-	for at := &q.Cursor; at != nil; {
+	return s.windowsOf(ctx, q.Cursor, func(at dialect.Cursor, limit int) ([]Row, error) { return read(ctx, q.Filter.Filter, at, limit) }, visit)
+}
+
+// windowsOf is like windows for any list of done rows.
+func (s *Source) windowsOf(ctx context.Context, start dialect.Cursor, read func(at dialect.Cursor, limit int) ([]Row, error), visit func([]Row) error) error {
+	for at := &start; at != nil; {
 		var page []Row
 		var next *dialect.Cursor
 		err := s.try(ctx, &s.reads, s.nextRead(s.Window), func(rows int) (err error) {
 			limit := min(rows, pageRows)
 			next, err = s.inWindow(ctx, at, rows, func() (_ *dialect.Cursor, err error) {
-				page, err = read(ctx, q.Filter.Filter, dialect.Cursor{DoneAt: at.DoneAt, Pos: at.Pos, Until: at.Edge}, limit)
+				page, err = read(dialect.Cursor{DoneAt: at.DoneAt, Pos: at.Pos, Until: at.Edge}, limit)
 				if len(page) < limit {
 					return nil, err
 				}

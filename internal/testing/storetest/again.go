@@ -112,6 +112,32 @@ func testNewIDsRepeatWaitingMessages(f *Fixture) {
 	}
 }
 
+// A replay with new ids reads only the keys that it needs. Those include the keys of its earlier runs.
+func testNewIDsMendTheirKeys(f *Fixture) {
+	ctx, box := f.Context(), f.bound()
+	lease := f.Claim(1, "me")
+	messages := lettered("a1 b1 c1 a2 b2 c2 a3 b3 c3")
+	f.Insert(messages...)
+	f.publishEach(lease, "a1", "b1", "c1")
+	f.park(lease, "a2:retry* b2:retry* c2:retry*")
+	f.Is("copied by id", f.number(box.ReplayWith(ctx, outbox.Filter{IDs: []uuid.UUID{messages[0].ID}}, again)), 3)
+	for _, filter := range []outbox.Filter{{Key: messages[1].Key.V}, {Topic: "c1"}} {
+		opts := again
+		stopped, stop := context.WithCancel(ctx)
+		opts.Progress = func(n int, resume string) {
+			if opts.Resume = resume; n > 0 {
+				stop()
+			}
+		}
+		opts.Rate = 10
+		n, err := box.ReplayWith(stopped, filter, opts)
+		stop()
+		f.Is("interrupted", []any{n, errors.Is(err, context.Canceled)}, "[1 true]")
+		f.Is("resumed", f.number(box.ReplayWith(ctx, filter, outbox.ReplayOptions{NewIDs: true, Resume: opts.Resume})), 2)
+	}
+	f.Is("ready", f.ReadyTopics(), "[a3 b3 c3 a1 a2 a3 b1 b2 b3 c1 c2 c3]")
+}
+
 // busyKey is a dialect and its store, in which one of the arrivals comes just before each insert.
 type busyKey struct {
 	dialect.Dialect
