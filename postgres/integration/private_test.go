@@ -2,6 +2,7 @@ package integration_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -96,8 +97,11 @@ func TestOldTablesKeepWhatATriggerNeeds(t *testing.T) {
 		f.Says(relay.Inspect().Problems, "role anon")
 
 		f.Migrate()
-		f.Is("warnings", f.Findings(true), "[]")
+		f.OK(box.Check(t.Context()))
+		warnings := f.Findings(true)
+		f.Is("warnings", len(warnings), 2)
 		for _, role := range []string{"anon", "authenticated"} {
+			f.Says(warnings, "role "+role, "can forge", "SECURITY DEFINER", "outbox_revision FROM "+role)
 			f.Is("rights of "+role, strings.Join(f.rightsOf(role), "; "), "outbox INSERT; outbox_meta SELECT; outbox_parked INSERT; "+
 				"outbox_parked_pos_seq USAGE; outbox_revision INSERT,SELECT,UPDATE; outbox_seq_seq USAGE")
 		}
@@ -113,6 +117,15 @@ func TestOldTablesKeepWhatATriggerNeeds(t *testing.T) {
 			f.Exec(`SET LOCAL ROLE ` + role + `; INSERT INTO {schema}.orders VALUES (1)`)
 		}
 		f.Is("messages", []any{f.ReadyTopics(), f.Parked()}, "[[now now] [later:scheduled later:scheduled]]")
+
+		f.Exec(`ALTER FUNCTION {schema}.placed() SECURITY DEFINER`)
+		for _, warning := range warnings {
+			_, remedy, _ := strings.Cut(warning, "REVOKE")
+			f.Script("REVOKE" + remedy)
+		}
+		f.Is("warnings after their remedies", f.Findings(true), "[]")
+		f.Exec(`SET LOCAL ROLE anon; INSERT INTO {schema}.orders VALUES (1)`)
+		f.Is("messages after the remedies", f.ReadyTopics(), "[now now now]")
 	})
 }
 
@@ -155,6 +168,49 @@ func TestCheckFailsOnlyIfAnonReads(t *testing.T) {
 					_, remedy, _ := strings.Cut(problems[0], "REVOKE")
 					f.Script("REVOKE" + remedy)
 					f.Is("after the remedy", []any{reads(), f.Inspect().Problems}, "[false []]")
+				}
+			})
+		})
+	}
+}
+
+// TestWarnsOnlyIfAnonEnqueues does the same for the right to add messages.
+func TestWarnsOnlyIfAnonEnqueues(t *testing.T) {
+	const grant, secure = `GRANT INSERT ON {ready} TO anon; `, `GRANT INSERT ON {ready} TO anon; ALTER TABLE {ready} ENABLE ROW LEVEL SECURITY; `
+	for name, c := range map[string]struct {
+		setup  string
+		forges bool
+	}{
+		"Granted":        {grant, true},
+		"Public":         {`GRANT INSERT ON {ready} TO PUBLIC`, true},
+		"OpenPolicy":     {secure + `CREATE POLICY p ON {ready} USING (true)`, true},
+		"InsertPolicy":   {secure + `CREATE POLICY p ON {ready} FOR INSERT WITH CHECK (true)`, true},
+		"ClosedSchema":   {grant + `REVOKE USAGE ON SCHEMA {schema} FROM anon`, false},
+		"NoPolicy":       {secure, false},
+		"SelectPolicy":   {secure + `CREATE POLICY p ON {ready} FOR SELECT USING (true)`, false},
+		"FilteredPolicy": {secure + `CREATE POLICY p ON {ready} USING (true) WITH CHECK (current_user <> 'anon')`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			behindAPI(t, func(t *testing.T, f *fixture) {
+				f.Migrate()
+				f.Exec(c.setup)
+				forges := func() bool {
+					tx := f.Lock(`SET LOCAL ROLE anon`)
+					defer func() { f.OK(tx.Rollback()) }()
+					_, err := tx.ExecContext(t.Context(), f.SQL(`INSERT INTO {ready} (lane, id, topic, type, payload) VALUES (0, gen_random_uuid(), 't', 'y', '')`))
+					return err == nil
+				}
+				warning := func() string {
+					all := f.Inspect().Warnings
+					if i := slices.IndexFunc(all, func(w string) bool { return strings.HasPrefix(w, "role anon") }); i >= 0 {
+						return all[i]
+					}
+					return ""
+				}
+				f.Is("anon enqueues, and Inspect says so", []bool{forges(), warning() != ""}, []bool{c.forges, c.forges})
+				if _, remedy, found := strings.Cut(warning(), "REVOKE"); found {
+					f.Script("REVOKE" + remedy)
+					f.Is("after the remedy", []any{forges(), warning()}, []any{false, ""})
 				}
 			})
 		})

@@ -1562,17 +1562,17 @@ WITH RECURSIVE tables (id) AS (
     UNION ALL
     SELECT i.inhrelid FROM tables AS t JOIN pg_catalog.pg_inherits AS i ON i.inhparent = t.id
 )
-SELECT r.rolname::text, c.oid::regclass::text, has_column_privilege('public', c.oid, a.attnum, 'SELECT'), coalesce((
+SELECT r.rolname::text, c.oid::regclass::text, has_column_privilege('public', c.oid, a.attnum, $3::text), coalesce((
     SELECT string_agg(m.roleid::regrole::text, ', ') FROM pg_catalog.pg_auth_members AS m
-    WHERE m.member = r.oid AND pg_has_role(r.oid, m.roleid, 'USAGE') AND has_column_privilege(m.roleid, c.oid, a.attnum, 'SELECT')), '')
+    WHERE m.member = r.oid AND pg_has_role(r.oid, m.roleid, 'USAGE') AND has_column_privilege(m.roleid, c.oid, a.attnum, $3::text)), '')
 FROM pg_catalog.pg_roles AS r, pg_catalog.pg_class AS c,
-    LATERAL (SELECT attnum FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attname = 'payload' OFFSET 0) AS a
+    LATERAL (SELECT attnum FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attname = $2::text::name OFFSET 0) AS a
 WHERE c.oid = ANY (ARRAY(SELECT id FROM tables)) AND r.rolname IN ('anon', 'authenticated') AND NOT r.rolcanlogin AND r.oid <> c.relowner
-  AND has_schema_privilege(r.oid, c.relnamespace, 'USAGE') AND has_column_privilege(r.oid, c.oid, a.attnum, 'SELECT')
+  AND has_schema_privilege(r.oid, c.relnamespace, 'USAGE') AND has_column_privilege(r.oid, c.oid, a.attnum, $3::text)
   AND (NOT c.relrowsecurity OR r.rolbypassrls OR (
     SELECT bool_or(p.polpermissive AND qual = 'true') AND bool_and(p.polpermissive OR qual = 'true')
-    FROM pg_catalog.pg_policy AS p, pg_get_expr(p.polqual, p.polrelid) AS qual
-    WHERE p.polrelid = c.oid AND p.polcmd IN ('*', 'r')
+    FROM pg_catalog.pg_policy AS p, pg_get_expr(coalesce(CASE $3::text WHEN 'INSERT' THEN p.polwithcheck END, p.polqual), p.polrelid) AS qual
+    WHERE p.polrelid = c.oid AND p.polcmd::text IN ('*', CASE $3::text WHEN 'INSERT' THEN 'a' ELSE 'r' END)
       AND EXISTS (SELECT FROM unnest(p.polroles) AS o WHERE CASE WHEN o = 0 THEN true ELSE pg_has_role(r.oid, o, 'USAGE') END)))
 ORDER BY 1, 2
 
