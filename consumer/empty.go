@@ -18,6 +18,7 @@ func (c *Consumer) runUntilEmpty(ctx context.Context, r *relay.Relay) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	c.identity.ExpectsMore.Store(true)
+	c.identity.CaughtUp.Store(false)
 	received := make(chan error, 1)
 	go func() {
 		err := c.receiveAll(running, r, broker)
@@ -61,6 +62,7 @@ func (c *Consumer) receiveAll(ctx context.Context, r *relay.Relay, broker *broke
 		}
 		if broker.doubt == nil || errors.Is(broker.doubt, errUncounted) {
 			c.late.linger(ctx)
+			c.identity.CaughtUp.Store(ctx.Err() == nil)
 		}
 		return nil
 	})

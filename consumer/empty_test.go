@@ -104,7 +104,15 @@ func (j scheduledJob) test(t *testing.T) {
 		f.must(uitest.Operator(t, box, "").Pause(ctx, outbox.Scope{}, 0))
 	}
 
+	_, err = box.DB().ExecContext(ctx, "INSERT INTO billing_inbox (consumer, message_id, recorded_at) VALUES ('billing', 'old', 0)")
+	f.must(err)
+
 	err = c.Run(ctx)
+	var kept bool
+	f.must(box.DB().QueryRowContext(t.Context(), "SELECT count(*) > 0 FROM billing_inbox WHERE message_id = 'old'").Scan(&kept))
+	if kept != (j.failure != "") { // the broker may still redeliver that message
+		t.Errorf("the inbox keeps an id beyond its retention: %t, want that only if the consumer has not caught up", kept)
+	}
 	if (err == nil) != (j.failure == "") || err != nil && !strings.Contains(err.Error(), j.failure) {
 		t.Errorf("Run returned %v, want %q", err, j.failure)
 	}

@@ -29,7 +29,7 @@ func (r *Relay) Drain(ctx context.Context, enough func() bool) error {
 
 // Purge removes what is past its retention, unless another relay has just done so. Errors
 // go to the observer. Only callers of [Relay.Drain] need it.
-func (r *Relay) Purge(ctx context.Context) { r.purgeOnce(ctx, r.created) }
+func (r *Relay) Purge(ctx context.Context) { r.purgeOnce(ctx, r.regularPurge(r.created)) }
 
 // Empty reports whether nothing is left to do, as Config.UntilEmpty defines it. After an
 // error, which goes to the observer, it returns false.

@@ -2,13 +2,16 @@ package relay_test
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/internal/operators/control"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/publish/discard"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -40,7 +43,7 @@ func TestRelayFollowsTheStoredRetention(t *testing.T) {
 		c.wantPurgeAt(relay.Config{}, day)
 		c.wantStored(0, 0)
 
-		drain(t, c.o, new(broker), relay.Config{Retention: 30 * day, InboxRetention: 90 * day}) // it ends before its first purge
+		drain(t, c.o, new(broker), relay.Config{Retention: 30 * day, InboxRetention: 90 * day})
 		c.wantStored(30*day, 90*day)
 		var text bytes.Buffer
 		log := relay.NewLog(c.o, relay.LogConfig{Logger: slog.New(slog.NewTextHandler(&text, nil))})
@@ -93,4 +96,49 @@ func TestWaitingRelayStoresNoRetention(t *testing.T) {
 			t.Errorf("it has purged at %v", c.PurgedAge)
 		}
 	})
+}
+
+func TestShortRunPurges(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s, o := openTended(t)
+		s.OldRows = 2500
+		drain(t, o, new(broker), relay.Config{InboxRetention: 7 * day})
+		if inbox := time.Duration(s.inboxAge.Load()); s.OldRows != 0 || s.PurgedAge != day || inbox != 7*day {
+			t.Errorf("%d rows are left by a purge at %v, and at %v in the inbox; want 0, a day and a week", s.OldRows, s.PurgedAge, inbox)
+		}
+		drain(t, o, new(broker), relay.Config{})
+		if s.Purges != 1 {
+			t.Errorf("two runs in a row have purged %d times, want once", s.Purges)
+		}
+	})
+}
+
+// Whatever happens to its purge, a short run ends soon, and before its caller's deadline.
+func TestPurgeDoesNotHoldUpAShortRun(t *testing.T) {
+	for name, c := range map[string]struct{ batch, deadline, most time.Duration }{
+		"endless":           {time.Second, time.Hour, 6 * time.Second},
+		"hangs":             {time.Hour, time.Hour, 11 * time.Second},
+		"endless, in haste": {100 * time.Millisecond, 2 * time.Second, time.Second},
+		"hangs, in haste":   {time.Hour, 2 * time.Second, 1500 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				m := newMemory(1)
+				m.OldRows = 1 << 30
+				m.Around = func(ctx context.Context, op string, _ int, do func() error) error {
+					if op == "purge" && !backoff.Sleep(ctx, c.batch) {
+						return ctx.Err()
+					}
+					return do()
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
+				defer cancel()
+				began := time.Now()
+				err := newRelay(t, m.open(t), new(broker), relay.Config{UntilEmpty: true}).Run(ctx)
+				if took := time.Since(began); err != nil || took > c.most || m.Purges != 1 {
+					t.Errorf("Run returned %v after %v and %d purges, want nil within %v and one", err, took, m.Purges, c.most)
+				}
+			})
+		})
+	}
 }

@@ -35,6 +35,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/internal/helpers/configerr"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
 // Config configures a [Shop]. The zero value works.
@@ -233,9 +234,9 @@ func (s *Shop) Status() (list []Status) {
 }
 
 // AwaitEmpty waits until a running shop has emptied each outbox that it can serve, as relay.Config.UntilEmpty
-// defines it. It returns the errors of the outboxes that cannot be served, or the error of ctx.
+// defines it, and has purged their done messages. It returns the errors of the outboxes that cannot be served, or the error of ctx.
 func (s *Shop) AwaitEmpty(ctx context.Context) error {
-	emptied := make(map[string]bool)
+	emptied, began := make(map[string]bool), time.Now()
 	for backoff.Sleep(ctx, 50*time.Millisecond) {
 		var errs []error
 		done := len(s.all()) > 0
@@ -252,10 +253,34 @@ func (s *Shop) AwaitEmpty(ctx context.Context) error {
 			}
 		}
 		if done {
+			s.awaitPurges(ctx, emptied, control.LastPurgeTime(time.Since(began)))
 			return errors.Join(errs...)
 		}
 	}
 	return ctx.Err()
+}
+
+// awaitPurges starts a purge of each named outbox, and waits for them up to limit.
+func (s *Shop) awaitPurges(ctx context.Context, names map[string]bool, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var members []*Member
+	for name := range names { // in any order, so that the limit does not always hit the same ones
+		if m := s.member(name); m != nil {
+			members = append(members, m)
+			m.with(func() {
+				if m.mayDeliver() {
+					m.start(&m.purging, m.purge)
+				}
+			})
+		}
+	}
+	for len(members) > 0 && backoff.Sleep(ctx, 10*time.Millisecond) {
+		members = slices.DeleteFunc(members, func(m *Member) (ended bool) {
+			m.with(func() { ended = !m.purging.running })
+			return ended
+		})
+	}
 }
 
 func (s *Shop) member(name string) *Member {

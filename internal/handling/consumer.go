@@ -15,6 +15,8 @@ type Consumer struct {
 	Receives bool
 	// ExpectsMore keeps a relay with UntilEmpty running, since messages may still come from the source.
 	ExpectsMore atomic.Bool
+	// CaughtUp is set once such a run has taken all that waited at the source.
+	CaughtUp atomic.Bool
 	// TxCalls, unless 0, is the most calls of handlers with a transaction. Further ones would only
 	// wait for the pool, and handlers without a transaction can use them.
 	TxCalls atomic.Int64

@@ -58,6 +58,8 @@ type host struct {
 	traces trace.TracerProvider // nil without tracing
 	site   *site                // nil without --http
 	access ui.Config            // who may use the site's page
+	// emptied is set if the run has ended by itself. Its timeout can then only have cut the last purge short.
+	emptied bool
 }
 
 var errNotEmpty = errors.New("the outbox is not empty")
@@ -211,18 +213,25 @@ func (h *host) stopped(ctx context.Context, began time.Time, flags string) error
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, cli.ErrClosed), errors.Is(cause, broker.ErrItself):
 		return cause
-	case errors.Is(cause, errNotEmpty):
+	case errors.Is(cause, errNotEmpty) && !h.emptied:
 		return fmt.Errorf("%w after %v: the log says what failed, %s what is left", errNotEmpty, h.Timeout, shell.Place{Flags: flags}.After("status"))
 	}
 	return nil
 }
 
 // tally counts outcomes.
-type tally struct{ published, failed, died atomic.Int64 }
+type tally struct {
+	published, failed, died atomic.Int64
+	unstopped               atomic.Bool // a single relay has started, and was not told to stop while it delivered
+}
 
 // Observe implements [relay.Observer].
 func (t *tally) Observe(e relay.Event) {
 	switch e := e.(type) {
+	case relay.Started:
+		t.unstopped.Store(true)
+	case relay.Stopping:
+		t.unstopped.Store(false)
 	case relay.Failed:
 		t.failed.Add(1)
 	case relay.Died:

@@ -28,9 +28,9 @@ lease ends.
 ` + broker.Forms() + `
 At startup it probes the broker and logs the result.
 
-With --until-empty it exits with 0 when nothing is ready or due, even if dead, held
-or future messages remain. It waits out an unavailable broker, a lost database
-connection or a revoked privilege; give --timeout to limit the wait.
+With --until-empty it purges and exits with 0 when nothing is ready or due, even if
+dead, held or future messages remain. It waits out an unavailable broker, a lost
+database connection or a revoked privilege; give --timeout to limit the wait.
 
 If the database does not answer at startup, it exits with 1. With --wait-for-database
 it keeps trying and logs the error once a minute; only /healthz passes meanwhile. It

@@ -75,7 +75,9 @@ func (r *shopFleet) run(ctx context.Context) error {
 	var unserved error
 	if r.Relay.UntilEmpty {
 		r.beside.Go(func() {
-			if err := r.shop.AwaitEmpty(ctx); err != nil && ctx.Err() == nil {
+			err := r.shop.AwaitEmpty(ctx)
+			r.emptied = err == nil
+			if err != nil && ctx.Err() == nil {
 				unserved = fmt.Errorf("some outboxes were not served:\n%w", err)
 			}
 			r.stop(nil)

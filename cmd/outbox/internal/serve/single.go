@@ -164,6 +164,7 @@ func (s *single) run(ctx context.Context) (err error) {
 		return err
 	}
 	events.Flush() //nolint:contextcheck // it only logs
+	s.emptied = s.tally.unstopped.Load()
 	return s.stopped(ctx, began, s.o.Flags())
 }
 
