@@ -10,8 +10,7 @@ import (
 )
 
 // Compiling a statement of steady traffic costs more than running it, so the store keeps those few prepared.
-// That saves a third of the relay's CPU. A caller's transaction gets none: package sql would keep a record of each
-// use until the commit.
+// That saves a third of the relay's CPU.
 
 // preparedKey is the key of store.statements.
 type preparedKey struct {

@@ -34,12 +34,14 @@ func TestLongTransactionStaysFlat(t *testing.T) {
 	box, err := outbox.New(f.DB, sqlite.New(), outbox.Config{Prefix: f.Tables.Prefix, Lanes: 1, Revisions: true, Logger: slog.New(slog.DiscardHandler)})
 	f.OK(err)
 	f.OK(box.Check(f.Context())) // as a service does at its start
+	f.must2(f.Store.Inspect(f.Context(), f.DB))
 	tx, n := f.Begin(), 0
 	objectsAfterRounds := func() uint64 {
 		for range rounds {
 			n++
 			_, err := box.Enqueue(f.Context(), tx, outbox.Message{Topic: "t", Type: "t"}, outbox.Message{Topic: "t", Type: "t", Key: "k"})
 			f.OK(err)
+			f.OK(f.Store.Insert(f.Context(), tx, []dialect.Message{f.message("single")}))
 			f.must2(f.Store.Record(f.Context(), tx, "me", strconv.Itoa(n)))
 			f.must2(f.Store.(dialect.Reviser).Advance(f.Context(), tx, "me", dialect.Revision{Key: "k", Number: int64(n)}))
 		}

@@ -29,6 +29,8 @@ type store struct {
 	spans sync.Map
 	// statements holds the result of each call of PrepareContext, by [preparedKey].
 	statements sync.Map
+	// inserts runs the inserts of callers' transactions.
+	inserts inserts
 	// unpackable is how many more reads will skip readPacked, after a batch could not be packed.
 	unpackable atomic.Int64
 }
