@@ -3,6 +3,7 @@ package receive
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,6 +18,8 @@ type Memory interface {
 	Past() Past
 	// Has reports whether any instance has stored the delivery. It may report false for one from before Past.Recent.
 	Has(ctx context.Context, d *Delivery) (bool, error)
+	// HasEach is like Has for many deliveries, and takes only a few statements.
+	HasEach(ctx context.Context, all []Delivery) ([]bool, error)
 	// Instances counts the consumer's running instances. One that has just started may be missing.
 	Instances(ctx context.Context) (int, error)
 	// Lost mends a loss, or records it until an operator acknowledges it. Call it before you store any later message or move the
@@ -105,3 +108,7 @@ func (noMemory) Past() Past                                   { return Past{} }
 func (noMemory) Has(context.Context, *Delivery) (bool, error) { return true, nil }
 func (noMemory) Instances(context.Context) (int, error)       { return 0, errors.ErrUnsupported }
 func (noMemory) Lost(context.Context, Loss) error             { return nil }
+
+func (noMemory) HasEach(_ context.Context, all []Delivery) ([]bool, error) {
+	return slices.Repeat([]bool{true}, len(all)), nil
+}

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
@@ -211,12 +214,44 @@ func TestHasWhatAnyInstanceStored(t *testing.T) {
 	plain, large := receive.Delivery{ID: "1", Topic: "t"}, receive.Delivery{ID: "2", Topic: "t", Attributes: foreign(), Body: []byte(strings.Repeat("x", 2000))}
 	f.store(plain, large, step(t, "k", 1))
 	f.restart(receive.Config{Plain: true}).ask(func(ctx context.Context, m receive.Memory) error {
-		for i, d := range []receive.Delivery{plain, large, step(t, "k", 1), step(t, "k", 2), {ID: "3", Topic: "t"}} {
+		all := []receive.Delivery{plain, large, step(t, "k", 1), step(t, "k", 2), {ID: "3", Topic: "t"}}
+		if has, err := m.HasEach(ctx, all); !slices.Equal(has, []bool{true, true, true, false, false}) || err != nil {
+			t.Errorf("HasEach = %v, %v, want the first three", has, err)
+		}
+		for i, d := range all {
 			if has, err := m.Has(ctx, &d); has != (i < 3) || err != nil {
 				t.Errorf("Has(delivery %d) = %v, %v", i, has, err)
 			}
 		}
 		return nil
+	})
+}
+
+// A source asks before it reads, so a statement for each message would stall the consumer.
+func TestHasEachTakesFewStatements(t *testing.T) {
+	var reads atomic.Int64
+	f := startHooked(t, func(s sqlhook.Statement) error {
+		if strings.Contains(s.SQL, "outbox_inbox") {
+			reads.Add(1)
+		}
+		return nil
+	})
+	var all []receive.Delivery
+	for n := range 2 * dialect.MaxList {
+		all = append(all, step(t, "k", n))
+	}
+	const stored = dialect.MaxList + 1
+	f.store(all[:stored]...)
+	f.ask(func(ctx context.Context, m receive.Memory) error {
+		before := reads.Load()
+		has, err := m.HasEach(ctx, all)
+		if len(has) != len(all) || slices.Index(has, false) != stored || slices.Contains(has[stored:], true) {
+			t.Errorf("HasEach = %v, want the first %d", has, stored)
+		}
+		if n := reads.Load() - before; n == 0 || n > 30 {
+			t.Errorf("HasEach took %d statements for %d deliveries, want a few", n, len(all))
+		}
+		return err
 	})
 }
 

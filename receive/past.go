@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/operators/reception"
 )
 
@@ -119,7 +120,39 @@ func (s *session) Past() Past {
 }
 
 func (s *session) Has(ctx context.Context, d *Delivery) (bool, error) {
-	m := s.r.decode(d, uuid.Nil)[0]
+	has, err := s.HasEach(ctx, []Delivery{*d})
+	return err == nil && has[0], err
+}
+
+// HasEach asks for the likeliest id of every delivery, and then for the next id of those that it has not found.
+func (s *session) HasEach(ctx context.Context, all []Delivery) ([]bool, error) {
+	has, ids := make([]bool, len(all)), make([][]uuid.UUID, len(all))
+	open := make([]int, len(all))
+	for i := range all {
+		ids[i], open[i] = s.r.possibleIDs(&all[i]), i
+	}
+	for round := 0; len(open) > 0; round++ {
+		open = slices.DeleteFunc(open, func(i int) bool { return has[i] || round >= len(ids[i]) })
+		for some := range slices.Chunk(open, dialect.MaxList) {
+			var asked []uuid.UUID
+			for _, i := range some {
+				asked = append(asked, ids[i][round])
+			}
+			found, err := s.r.inInbox(ctx, asked)
+			if err != nil {
+				return nil, s.r.wrap("read the inbox", err)
+			}
+			for n, i := range some {
+				has[i] = found[asked[n]]
+			}
+		}
+	}
+	return has, nil
+}
+
+// possibleIDs returns the ids under which an instance may have stored d, the likeliest first.
+func (r *Receiver) possibleIDs(d *Delivery) (distinct []uuid.UUID) {
+	m := r.decode(d, uuid.Nil)[0]
 	// The instance that stored it may have had other settings.
 	plain := Config{Plain: true}
 	ids := []uuid.UUID{m.ID, reception.DeadID(m.ID), undecodableID(d)}
@@ -128,15 +161,12 @@ func (s *session) Has(ctx context.Context, d *Delivery) (bool, error) {
 	if e, err := plain.read(&anyBody, uuid.Nil); err == nil {
 		ids = append(ids, e.ID, reception.DeadID(e.ID), e.former)
 	}
-	for i, id := range ids {
-		if id == uuid.Nil || slices.Contains(ids[:i], id) {
-			continue
-		}
-		if found, err := s.r.inInbox(ctx, []uuid.UUID{id}); found[id] || err != nil {
-			return found[id], s.r.wrap("read the inbox", err)
+	for _, id := range ids {
+		if id != uuid.Nil && !slices.Contains(distinct, id) {
+			distinct = append(distinct, id)
 		}
 	}
-	return false, nil
+	return distinct
 }
 
 func (s *session) Instances(ctx context.Context) (int, error) {

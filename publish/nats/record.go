@@ -178,13 +178,19 @@ func (r *reader) inboxLacks(ctx context.Context, filters []string, low, high uin
 	if err != nil {
 		return false, err
 	}
+	all := make([]receive.Delivery, len(batch))
+	for i, m := range batch {
+		all[i] = m.delivery(r.Stream)
+	}
+	has, err := r.memory.HasEach(ctx, all)
+	if err != nil {
+		return false, err
+	}
 	remembers := false
-	for _, m := range batch {
-		d := m.delivery(r.Stream)
-		has, err := r.memory.Has(ctx, &d)
-		remembers = remembers || has || time.Since(m.time) < inboxKeeps
-		if err != nil || remembers && !has {
-			return err == nil, err
+	for i, m := range batch {
+		remembers = remembers || has[i] || time.Since(m.time) < inboxKeeps
+		if remembers && !has[i] {
+			return true, nil
 		}
 	}
 	return false, nil

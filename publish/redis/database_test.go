@@ -86,6 +86,10 @@ func (d *database) Has(_ context.Context, delivery *receive.Delivery) (has bool,
 	return has, nil
 }
 
+func (d *database) HasEach(ctx context.Context, all []receive.Delivery) ([]bool, error) {
+	return sinktest.AskEach(ctx, d, all)
+}
+
 func (d *database) Lost(_ context.Context, loss receive.Loss) error {
 	d.with(func() {
 		if !slices.ContainsFunc(d.losses, func(l receive.Loss) bool { return l.ID == loss.ID }) {

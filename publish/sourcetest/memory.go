@@ -52,6 +52,15 @@ func (m *memory) Has(_ context.Context, d *receive.Delivery) (has bool, _ error)
 	return has, nil
 }
 
+func (m *memory) HasEach(_ context.Context, all []receive.Delivery) (has []bool, _ error) {
+	m.with(func() {
+		for _, d := range all {
+			has = append(has, m.stored[[2]string{d.Topic, d.ID}])
+		}
+	})
+	return has, nil
+}
+
 func (m *memory) Instances(context.Context) (n int, _ error) {
 	m.with(func() { n = m.instances })
 	return n, nil

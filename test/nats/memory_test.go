@@ -137,6 +137,10 @@ func (m *memory) Has(_ context.Context, d *receive.Delivery) (has bool, _ error)
 	return has, nil
 }
 
+func (m *memory) HasEach(ctx context.Context, all []receive.Delivery) ([]bool, error) {
+	return sinktest.AskEach(ctx, m, all)
+}
+
 func (*memory) Instances(context.Context) (int, error) { return 1, nil }
 
 func (m *memory) Lost(_ context.Context, loss receive.Loss) (err error) {

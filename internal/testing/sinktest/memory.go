@@ -32,6 +32,11 @@ func (m *Memory) Past() receive.Past {
 // Has implements [receive.Memory].
 func (*Memory) Has(context.Context, *receive.Delivery) (bool, error) { return true, nil }
 
+// HasEach implements [receive.Memory].
+func (m *Memory) HasEach(ctx context.Context, all []receive.Delivery) ([]bool, error) {
+	return AskEach(ctx, m, all)
+}
+
 // Instances implements [receive.Memory].
 func (m *Memory) Instances(context.Context) (int, error) { return m.Running, nil }
 
@@ -65,4 +70,15 @@ func (r remembering) Receive(ctx context.Context, sink receive.Sink) error {
 		receive.Sink
 		receive.Memory
 	}{sink, r.memory})
+}
+
+// AskEach implements HasEach for a fake, with its method Has.
+func AskEach(ctx context.Context, m receive.Memory, all []receive.Delivery) (has []bool, err error) {
+	has = make([]bool, len(all))
+	for i := range all {
+		if has[i], err = m.Has(ctx, &all[i]); err != nil {
+			return nil, err
+		}
+	}
+	return has, nil
 }
