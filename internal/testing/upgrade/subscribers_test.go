@@ -65,10 +65,7 @@ func testSubscribers(t *testing.T, command string) {
 		if n, err := orders.Purgeable(t.Context(), 0); n != 1 || err != nil {
 			t.Errorf("Purgeable returned %d, %v, want the 1 message before billing's position", n, err)
 		}
-		n, err := orders.ReplayWith(t.Context(), outbox.Filter{Topic: "t", DoneSince: time.Now().Add(-24 * time.Hour)}, outbox.ReplayOptions{DryRun: true})
-		if _, purged := errors.AsType[*outbox.PurgedError](err); n != 3 || !purged {
-			t.Errorf("ReplayWith returned %d, %v, want 3 and a PurgedError", n, err)
-		}
+		orders.isWholeFor(3)
 
 		if got := billing.subscribe("billing", orders, unread); got != (outbox.Stats{Ready: 1}) {
 			t.Errorf("billing has %+v, want only the unread message", got)
@@ -77,6 +74,23 @@ func testSubscribers(t *testing.T, command string) {
 			t.Errorf("the removed subscriber has %+v, want all messages but the purged one, and a notice of that loss", got)
 		}
 	})
+}
+
+// isWholeFor checks that a replay knows of a purge, and that the last messages lie in the span that it calls whole.
+// Without the purge's mark, that span would begin only after the first of them.
+func (s *site) isWholeFor(last int) {
+	s.t.Helper()
+	count := func(since time.Time) (int, error) {
+		return s.ReplayWith(s.t.Context(), outbox.Filter{Topic: "t", DoneSince: since}, outbox.ReplayOptions{DryRun: true})
+	}
+	_, err := count(time.Now().Add(-24 * time.Hour))
+	purged, ok := errors.AsType[*outbox.PurgedError](err)
+	if !ok {
+		s.t.Fatalf("ReplayWith returned %v, want a PurgedError", err)
+	}
+	if n, err := count(purged.KeptSince); n != last || err != nil {
+		s.t.Errorf("since %v, ReplayWith returned %d, %v, want %d", purged.KeptSince, n, err, last)
+	}
 }
 
 // awaitProgress waits until the named subscriber has reported that it has read all.
