@@ -42,7 +42,9 @@ func testHorizon(f *Fixture) {
 	marks := func() int64 { return f.Count(`SELECT COUNT(*) FROM {control}`) }
 	f.Is("horizon of a new outbox", f.Whole(), 0)
 	_, err := donelog.Open(ctx, engine.Of(box), f.DB)
-	f.OK(err)
+	if !errors.Is(err, errors.ErrUnsupported) { // replays need the horizon even where a setting rules out the log; see RefusesLog
+		f.OK(err)
+	}
 	f.Insert(lettered("a1 a2 a3 a4")...)
 	lease := f.Claim(1, "me")
 	f.Is("horizon before the first settle", f.Whole(), 0)
