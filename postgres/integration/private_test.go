@@ -197,7 +197,7 @@ func TestWarnsOnlyIfAnonEnqueues(t *testing.T) {
 				forges := func() bool {
 					tx := f.Lock(`SET LOCAL ROLE anon`)
 					defer func() { f.OK(tx.Rollback()) }()
-					_, err := tx.ExecContext(t.Context(), f.SQL(`INSERT INTO {ready} (lane, id, topic, type, payload) VALUES (0, gen_random_uuid(), 't', 'y', '')`))
+					_, err := tx.ExecContext(t.Context(), f.SQL(`INSERT INTO {ready} (lane, id, topic, type, payload) VALUES (0, md5('forged')::uuid, 't', 'y', '')`))
 					return err == nil
 				}
 				warning := func() string {
