@@ -83,6 +83,30 @@ func TestReceivePlainOverTLS(t *testing.T) {
 	}
 }
 
+// In binary mode, each header of a message is a header of the request. Go's server takes only 500 by default.
+func TestReceiveManyHeaders(t *testing.T) {
+	t.Parallel()
+	s := cmdtest.Migrated(t)
+	p := s.Go("receive", "--from", "http://127.0.0.1:0#unsigned=true&binary=true")
+	p.Logs("receiver started")
+	request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+logged(p, "listen"), strings.NewReader("{}"))
+	request.Header = http.Header{"Ce-Specversion": {"1.0"}, "Ce-Id": {"1"}, "Webhook-Id": {"1"}, "Ce-Source": {"/shop"}, "Ce-Type": {"paid"}}
+	for i := range 2000 {
+		request.Header.Set("Ce-H"+strconv.Itoa(i), "v")
+	}
+	p.Await("the receiver takes requests", func() bool {
+		request.Body, _ = request.GetBody()
+		response, err := http.DefaultClient.Do(request)
+		if err != nil || response.Body.Close() != nil || response.StatusCode == http.StatusServiceUnavailable {
+			return false
+		}
+		if response.StatusCode != http.StatusNoContent {
+			t.Errorf("the receiver answered %s, want 204", response.Status)
+		}
+		return true
+	})
+}
+
 func TestReceiveMistakes(t *testing.T) {
 	t.Parallel()
 	s, from := cmdtest.Migrated(t), "nats://app:hunter2@"+hangsUp(t)+"?stream=S"

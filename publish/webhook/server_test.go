@@ -64,7 +64,7 @@ func startEndpoint(address, folder string) error {
 	if err != nil {
 		return err
 	}
-	s := &http.Server{Handler: &store{folder: folder}, ReadHeaderTimeout: time.Minute}
+	s := &http.Server{Handler: &store{folder: folder}, ReadHeaderTimeout: time.Minute, MaxHeaderValueCount: 10_000}
 	go func() { _ = s.Serve(l) }()
 	return nil
 }

@@ -41,6 +41,8 @@ func runReceiver(ctx context.Context, r *receive.Receiver, source *broker.Source
 		}),
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+
+		MaxHeaderValueCount: 10_000, // in binary mode, a message of the default size can have some 2,000 headers
 	}
 	go func() {
 		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
