@@ -143,8 +143,7 @@ func newSite(t *testing.T, e engine, stats statistics, size int) *site {
 		s.run(step{line: "enqueue", input: text(`{"topic":"first","type":"t"} {"topic":"first","type":"t","available_in":"9h"}`)})
 		s.run(step{line: "relay --publish discard: --until-empty"})
 		each(t, s.db, e.analyze, tables()...)
-		s.run(step{line: "discard --state any --all"})
-		s.run(step{line: "purge --older-than 0"})
+		s.run(step{line: "discard --state any --all"}) // after a purge, verify would doubt its counts
 	}
 	return s
 }
