@@ -42,7 +42,9 @@ func testHorizon(f *Fixture) {
 	marks := func() int64 { return f.Count(`SELECT COUNT(*) FROM {control}`) }
 	f.Is("horizon of a new outbox", f.Whole(), 0)
 	_, err := donelog.Open(ctx, engine.Of(box), f.DB)
-	if !errors.Is(err, errors.ErrUnsupported) { // replays need the horizon even where a setting rules out the log; see RefusesLog
+	if err != nil && f.Engine.Setting != "" { // replays need the horizon even where that setting rules out the log
+		f.RefusesLog(f.Engine.Setting)
+	} else {
 		f.OK(err)
 	}
 	f.Insert(lettered("a1 a2 a3 a4")...)
