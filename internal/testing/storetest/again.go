@@ -191,6 +191,7 @@ func testReplayAfterAPurge(f *Fixture) {
 	f.OK(err)
 	f.Is("time in a selection of a whole span", early.KeptSince().IsZero(), true)
 	f.Is("purged", f.number(box.Purge(ctx, 0, 0)), 1)
+	f.tick() // the mark is just beyond the purge's time
 	f.Is("replayed behind the purge", f.apply(box, early), 0)
 	f.Says(early.Notes(), "only since")
 	after := f.between()

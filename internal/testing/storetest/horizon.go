@@ -1,7 +1,9 @@
 package storetest
 
 import (
+	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -79,4 +81,30 @@ func testHorizon(f *Fixture) {
 	f.Settle(lease, dialect.Settlement{Archive: true, Published: f.Refs("a4")})
 	f.Is("a log without a mark is short before its oldest row", f.Whole() >= deleted, true)
 	f.Is("and whole after it", f.Whole() <= f.between().UnixMicro(), true)
+}
+
+// lateClock is a store whose first answer about the time is slow to begin.
+type lateClock struct {
+	dialect.Store
+	wait func()
+}
+
+func (s lateClock) Clock(ctx context.Context, db dialect.DB) (time.Time, error) {
+	s.wait()
+	return s.Store.Clock(ctx, db)
+}
+
+// A mark in the future would cast doubt on messages that no purge has reached.
+func testMarkIsNeverAhead(f *Fixture) {
+	f.Insert(lettered("a1")...)
+	f.publishEach(f.Claim(1, "me"), "a1")
+	before := f.between().UnixMicro()
+	late := lateClock{f.Store, sync.OnceFunc(func() { time.Sleep(300 * time.Millisecond) })}
+	f.Is("purged", f.number(control.NewPurge(engine.New(f.Engine.Dialect, late), f.DB, 0).Batch(f.Context(), 10)), 1)
+	after := f.between().UnixMicro()
+	gaps, err := control.ReadGaps(f.Context(), f.Store, f.DB)
+	f.OK(err)
+	if gaps.Purged <= before || gaps.Purged > after {
+		f.Fatalf("the mark is %d, want it between %d and %d", gaps.Purged, before, after)
+	}
 }

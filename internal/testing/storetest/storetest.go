@@ -199,6 +199,7 @@ var tests = []test{
 	{"ReplayAfterAPurge", testReplayAfterAPurge},
 	{"ReplayNewIDs", testReplayNewIDs},
 	{"Horizon", testHorizon},
+	{"MarkIsNeverAhead", testMarkIsNeverAhead},
 	{"Identity", testIdentity},
 	{"NewerSchema", testNewerSchema},
 }
