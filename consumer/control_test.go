@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // running enqueues messages in the consumer's own outbox, and runs the consumer until the test ends.
@@ -37,6 +38,7 @@ func (f *fixture) awaitStanding(id uuid.UUID, what string, ok func(outbox.Standi
 
 // An early revision handles its predecessors, but not a paused one.
 func TestEarlyRevisionRespectsAPause(t *testing.T) {
+	level.Gate(t, "waits for a retry in real time")
 	f := newFixture(t, consumer.Config{Revisions: true})
 	f.Ignore("noted")
 	operator, err := f.Outbox().As("ada", "")

@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	_ "github.com/outbox-suite/outbox/internal/testing/goclock"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -158,6 +159,7 @@ func (f *fixture) wantAfter(d time.Duration, effects, dead string) {
 }
 
 func TestLateKeyBeginsAtItsLowestRevision(t *testing.T) {
+	level.Gate(t, "polls for minutes of virtual time")
 	for name, begin := range map[string]func(*testing.T, *partitioned) *fixture{
 		"Start": func(t *testing.T, p *partitioned) *fixture { return newFixture(t, lateConfig(p)) },
 		"StartOfTheSource": func(t *testing.T, p *partitioned) *fixture {
@@ -322,6 +324,7 @@ func TestLateKeyWaitsForALoss(t *testing.T) {
 
 // Without a count, old messages show that a partition lags, even beside an instance that gets nothing.
 func TestLateKeyWithoutACount(t *testing.T) {
+	level.Gate(t, "polls for minutes of virtual time")
 	bubble.Test(t, func(t *testing.T) {
 		p := &partitioned{uncounted: true, busy: true}
 		f := newFixture(t, lateConfig(p))
@@ -377,6 +380,7 @@ func TestUntilEmptyHandlesLateKeys(t *testing.T) {
 
 // The tries of each key grow only with the logarithm of its wait.
 func TestLateKeysInBatches(t *testing.T) {
+	level.Gate(t, "polls for minutes of virtual time")
 	bubble.Test(t, func(t *testing.T) {
 		const keys = 50
 		p := new(partitioned)

@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -116,6 +117,7 @@ func (j jobUnderTraffic) test(t *testing.T) {
 }
 
 func TestUntilEmptyUnderTraffic(t *testing.T) {
+	level.Gate(t, "handles minutes of traffic")
 	const brief, long = 31 * time.Second, 140 * time.Second
 	for name, job := range map[string]jobUnderTraffic{
 		"2 a second":              {source: stream{traffic: 1}, deadline: brief},

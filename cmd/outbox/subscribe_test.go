@@ -56,10 +56,10 @@ func TestSubscriberWaitsForItsProducer(t *testing.T) {
 		t.Error("the receiver has created its producer's file")
 	}
 	producer.OK("", "migrate", "--prefix", "shop")
-	p.Logs("give the option prefix=shop")
+	billing.RunUntilSaid("give the option prefix=shop", "receive") // the first receiver logs only one failure a minute
 	producer.OK("", "migrate", "--lanes", "3")
-	p.Logs("`outbox subscribers --enable --dsn ")
-	paste(billing, regexp.MustCompile("outbox subscribers --enable [^`]*").FindString(p.Err.String()))
+	r := billing.RunUntilSaid("`outbox subscribers --enable --dsn ", "receive")
+	paste(billing, regexp.MustCompile("outbox subscribers --enable [^`]*").FindString(r.Err))
 	announce(producer, "orders", 2, "a")
 	p.Await("both are stored", func() bool { return billing.Status("ready") == 2 })
 	awaitStatus(t, "http://"+logged(p, "address")+"/readyz", http.StatusOK)
