@@ -40,6 +40,8 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		Never: "TIMESTAMP'2200-01-01 00:00:00'", Rows: 100,
 		// Set this column explicitly. The move's trigger would make its default wrong; see failSQL.
 		Scheduled: "scheduled",
+		// For the rest of one settle, old statistics could choose the index on pos, which reads all later rows.
+		Hints: map[dialect.Table]string{dialect.DoneTable: repairHint(dialect.DoneTable, false)},
 
 		LastSeq: func(ctx context.Context) (last int64, err error) {
 			err = read(ctx, db, func(tx *sql.Tx) error {

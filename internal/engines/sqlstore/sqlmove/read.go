@@ -28,7 +28,7 @@ func (e *Engine) overLanes(aggregate, which string) string {
 
 // from returns the FROM and WHERE clauses for a span.
 func (e *Engine) from(span dialect.Span) (s statement) {
-	s.text = " FROM " + placeholder(span.Table) + " t WHERE 1 = 1"
+	s.text = " FROM " + placeholder(span.Table) + " t" + e.Hints[span.Table] + " WHERE 1 = 1"
 	if span.From != 0 {
 		e.and(&s, e.order(span.Table)[0], ">=", span.From)
 	}
