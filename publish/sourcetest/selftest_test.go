@@ -85,7 +85,7 @@ var catches = []catch{
 	{"starts over", "Position/Vanished", "from before Past.Resume"},
 	{"hides losses", "Position/BeyondTheEnd", "a loss to be reported"},
 	{"hides losses", "Position/Shared", "a loss to be reported"},
-	{"invents losses", "Receiver/RestoreWhileIdle", "lacks the time span"},
+	{"misdates losses", "Receiver/RestoreWhileIdle", "of the span that the notice names"},
 	{"reorders", "Receiver/NoFalseAlarm", "out of order"},
 	{"reports once", "Waiting/IsReported", "Waiting twice"},
 	{"always reports zero", "Waiting/FollowsTheBacklog", "report a backlog"},

@@ -177,13 +177,17 @@ func (c *connection) step(ctx context.Context) error {
 
 func (c *connection) reportLosses(ctx context.Context, a Answer, past receive.Past) error {
 	found := a.Dropped > 0 || a.CutBack || a.Shared || a.Joined && !past.Resume.IsZero()
-	if c.flaw == "hides losses" || !found && c.flaw != "invents losses" {
+	if c.flaw == "hides losses" || !found && c.flaw != "invents losses" && c.flaw != "misdates losses" {
 		return nil
 	}
 	if c.flaw == "miscounts losses" {
 		a.Dropped++
 	}
-	return receive.MemoryOf(c.sink).Lost(ctx, receive.Loss{ID: fmt.Sprint(a.At), Topic: c.topic, Messages: int64(a.Dropped), Reason: "the position was wrong"})
+	loss := receive.Loss{ID: fmt.Sprint(a.At), Topic: c.topic, Messages: int64(a.Dropped), Reason: "the position was wrong"}
+	if c.flaw == "misdates losses" {
+		loss.Since = time.Now().Add(time.Hour)
+	}
+	return receive.MemoryOf(c.sink).Lost(ctx, loss)
 }
 
 func (c *connection) report(waiting int) {
