@@ -95,7 +95,7 @@ type shop struct {
 // newShop creates a stream that takes the subjects NAME.>, where NAME is its name.
 func newShop(t *testing.T, servers string, c jetstream.StreamConfig) *shop {
 	t.Helper()
-	s := &shop{Sink: &numbered.Sink{TB: t}, t: t, servers: servers, js: natstest.Connect(t, servers), name: strings.ReplaceAll(t.Name(), "/", "_")}
+	s := &shop{Sink: &numbered.Sink{TB: t}, t: t, servers: servers, js: natstest.Connect(t, servers), name: strings.NewReplacer("/", "_", ".", "_").Replace(t.Name())}
 	s.routed = strings.Contains(servers, ",")
 	s.create(c)
 	return s
