@@ -27,7 +27,7 @@ const Token = "a-token-of-24-characters" //nolint:gosec // it is only a test pas
 // NewBox returns an outbox in a new file.
 func NewBox(t *testing.T, lanes int) *outbox.Outbox {
 	t.Helper()
-	db, err := sqlite.Open(filepath.Join(t.TempDir(), "o.db"))
+	db, err := sqlite.Open(filepath.Join(t.TempDir(), "o.db") + "?_busy_timeout=600000") // some tests hold the write lock over many requests
 	if err != nil {
 		t.Fatal(err)
 	}
