@@ -184,10 +184,11 @@ func testNamed(name string) test {
 	panic("no test " + name)
 }
 
-// pieces returns the text of a store's statement, which may be split around a filter.
+// pieces returns the text of a store's statement, which may be split around a filter. It leaves out the head for
+// filters with ids if that is only a copy, since a relay's turn has no such filter.
 func (g Group) pieces(store dialect.Store, name string) (list []*string) {
 	add := func(v reflect.Value) {
-		if v.Kind() == reflect.String {
+		if v.Kind() == reflect.String && (len(list) == 0 || v.String() != *list[0]) {
 			list = append(list, (*string)(v.Addr().UnsafePointer()))
 		}
 	}
