@@ -81,6 +81,7 @@ type scheduledJob struct {
 }
 
 func (j scheduledJob) test(t *testing.T) {
+	const decade = 10 * 365 * 24 * time.Hour // jitter takes any part of it, and no retry may fall within the run
 	ctx, cancel := context.WithTimeout(t.Context(), 152*time.Second)
 	defer cancel()
 	box := outboxtest.New(t, outbox.Config{Prefix: "billing"})
@@ -88,7 +89,7 @@ func (j scheduledJob) test(t *testing.T) {
 	c, err := consumer.New(box, consumer.Config{
 		Name: "billing", Source: j.source, Logger: slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), &log), nil)),
 		Receive: receive.Config{MaxBacklog: 2, NewIDs: true},
-		Relay:   relay.Config{UntilEmpty: true, RetryMin: 24 * time.Hour, RetryMax: 24 * time.Hour},
+		Relay:   relay.Config{UntilEmpty: true, RetryMin: decade, RetryMax: decade},
 	})
 	f := fixture{t: t}
 	f.must(err)
