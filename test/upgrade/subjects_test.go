@@ -19,7 +19,14 @@ import (
 func TestAddedSubject(t *testing.T) {
 	level.Long(t, "builds released programs")
 	current := releases.Build(t, releases.WorkingTree(t), "./cmd/outbox")
-	released := releases.Build(t, releases.Last().Checkout(t), "./cmd/outbox")
+	for _, release := range releases.All() {
+		if release.AtLeast("0.8.0") { // it stores positions without a ledger of subjects, and later releases store both
+			t.Run(release.Version, func(t *testing.T) { addSubjects(t, releases.Build(t, release.Checkout(t), "./cmd/outbox"), current) })
+		}
+	}
+}
+
+func addSubjects(t *testing.T, released, current string) {
 	url := natstest.New(t, natstest.Config{}).URL()
 	stream, err := natstest.Connect(t, url).CreateStream(t.Context(), jetstream.StreamConfig{Name: "SHOP", Subjects: []string{"orders", "payments", "refunds"}})
 	must(t, err)

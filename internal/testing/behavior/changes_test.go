@@ -18,21 +18,7 @@ type change struct {
 }
 
 // changes is empty after a release.
-var changes = []change{
-	{"/start$", "relay on schema 6", "run `outbox migrate` and apply"},
-	{"/start$", "relay without a grant", "apply the [grants]"},
-	{"/(grants|pgxpool|gorm)$", "a wrapper without Unwrap runs", "wraps a consumer,** give it [a method `Unwrap`]"},
-	{"/grants$", "^a relay to nowhere", "A relay with another destination is [refused]"},
-	{"/grants$", "^parked .*(--limit 1 --limit|--prefix billing --prefix)", "A flag that takes one value refuses a second, different one."},
-	{"/grants$", "^replay .*--since 24h$", "A replay exits with 4 if a purge has reached its span."}, // the test has emptied the done table
-	{"/manual's_commands$", "^health( --prefix billing)?$", "A dead letter fails `outbox health`"},
-	{"/manual's_commands$", "^replay --prefix billing .*--new-ids$", "`replay --new-ids` refuses a filter that leaves out a key's newer messages"},
-	{"/webhooks$", "a lasting 429 ends the job", "A webhook's 429 never costs an attempt"},
-	{"/webhooks$", "a lasting 429 leaves dead letters", "A webhook's 429 never costs an attempt"},
-	{"/webhooks$", "a host without quota gets few requests", "If a host has one quota for all its URLs"},
-	{"/webhooks$", "a lookup's endpoint gets the key", "If its endpoints are your own consumers, set `Config.Full` before you deploy."},
-	{"/webhooks$", "a lookup accepts plain headers", "`PlainHeaders` is refused without it."},
-}
+var changes []change
 
 func TestChangesHaveUpgradeSteps(t *testing.T) {
 	text, err := os.ReadFile("../../../CHANGELOG.md")

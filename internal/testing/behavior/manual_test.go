@@ -154,7 +154,7 @@ func split(line string) (args []string) {
 var (
 	// offline lists the commands that end by themselves, and reach nothing but the outboxes of --dsn or --config.
 	offline = strings.Fields(`audit config discard edit enqueue erase expire find health help migrate pace parked pause
-		positions purge replay requeue reread resume schema show skip status undo version`)
+		positions purge replay requeue reread resume schema show skip status subscribers undo version`)
 	// local holds the test's own value for each flag that names a database or a file.
 	local = map[string]string{"dsn": localDSN, "config": "shop.yaml", "outbox": "orders", "payload-file": "payload.json", "file": "edits.json"}
 	// elsewhere matches a URL, a MySQL DSN or a path outside the folder.

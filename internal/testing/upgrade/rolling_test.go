@@ -30,7 +30,7 @@ import (
 )
 
 // oldestSchema is the oldest schema on which the last release runs.
-const oldestSchema = 3
+const oldestSchema = 7
 
 // TestUpgradeAndRollback replaces the last release with the working tree under traffic, and then brings it back.
 func TestUpgradeAndRollback(t *testing.T) {
