@@ -24,9 +24,9 @@ type broker struct {
 	times map[uuid.UUID]int // how often each message was accepted
 	tries map[uuid.UUID]int // how often each message was tried
 	rules []*rule           // the newest last
-	// unsettled holds, by relay and lane, the messages accepted but not settled. They may
+	// unsettled holds, by relay and lane, the indexes in log of the messages accepted but not settled. They may
 	// repeat after a fault of that relay.
-	unsettled map[string]map[int][]uuid.UUID
+	unsettled map[string]map[int][]int
 	// dead holds the relays that died or were cut off. Their unsettled messages may repeat.
 	dead map[string]bool
 	// mayRepeat is how many duplicates of each message the faults explain.
@@ -60,7 +60,7 @@ type overlap struct {
 func newBroker() *broker {
 	return &broker{
 		times: make(map[uuid.UUID]int), tries: make(map[uuid.UUID]int),
-		unsettled: make(map[string]map[int][]uuid.UUID), dead: make(map[string]bool),
+		unsettled: make(map[string]map[int][]int), dead: make(map[string]bool),
 		mayRepeat: make(map[uuid.UUID]int), inTry: make(map[string][]string), faults: make(map[string]bool),
 		stepsOf: make(map[uuid.UUID]int),
 	}
@@ -139,13 +139,14 @@ func (b *broker) accept(name string, m *relay.Message) {
 	b.log = append(b.log, a)
 	b.times[m.ID]++
 	if b.unsettled[name] == nil {
-		b.unsettled[name] = make(map[int][]uuid.UUID)
+		b.unsettled[name] = make(map[int][]int)
 	}
-	b.unsettled[name][m.Lane] = append(b.unsettled[name][m.Lane], m.ID)
+	b.unsettled[name][m.Lane] = append(b.unsettled[name][m.Lane], len(b.log)-1)
 }
 
-// settled records that a relay has settled some messages in a lane.
-func (b *broker) settled(name string, lane int, s *dialect.Settlement) {
+// settled records that a relay has settled some messages in a lane. It covers only the first n acceptances, which
+// preceded the settle: a retry may be accepted before the broker hears of the settle that has scheduled it.
+func (b *broker) settled(name string, lane int, s *dialect.Settlement, n int) {
 	ids := make(map[uuid.UUID]bool)
 	for _, ref := range slices.Concat(s.Published, s.PublishedParked, s.Expired, s.ExpiredParked) {
 		ids[ref.ID] = true
@@ -162,7 +163,7 @@ func (b *broker) settled(name string, lane int, s *dialect.Settlement) {
 		b.step(ref.ID)
 	}
 	if lanes := b.unsettled[name]; lanes != nil {
-		lanes[lane] = slices.DeleteFunc(lanes[lane], func(id uuid.UUID) bool { return ids[id] })
+		lanes[lane] = slices.DeleteFunc(lanes[lane], func(i int) bool { return i < n && ids[b.log[i].id] })
 	}
 }
 
@@ -171,8 +172,8 @@ func (b *broker) fault(name string, lane int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.faults[name] = true
-	for _, id := range b.unsettled[name][lane] {
-		b.mayRepeat[id]++
+	for _, i := range b.unsettled[name][lane] {
+		b.mayRepeat[b.log[i].id]++
 	}
 	delete(b.unsettled[name], lane)
 }
@@ -202,9 +203,9 @@ func (b *broker) history() ([]accepted, map[uuid.UUID]int) {
 	defer b.mu.Unlock()
 	mayRepeat := maps.Clone(b.mayRepeat)
 	for name := range b.dead {
-		for _, ids := range b.unsettled[name] {
-			for _, id := range ids {
-				mayRepeat[id]++
+		for _, indexes := range b.unsettled[name] {
+			for _, i := range indexes {
+				mayRepeat[b.log[i].id]++
 			}
 		}
 	}

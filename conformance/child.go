@@ -107,7 +107,7 @@ func (c *childProcess) hear(line fromChild) {
 		c.stopped = line.Stopped
 		c.mu.Unlock()
 	case line.Settled != nil:
-		c.t.broker.settled(c.name, line.Lane, line.Settled)
+		c.t.broker.settled(c.name, line.Lane, line.Settled, line.Accepted)
 	case line.Event != "":
 		if line.Trouble != "" && !c.proxied {
 			c.t.disturb(line.Trouble)
@@ -141,7 +141,7 @@ func (c *childProcess) failure() string { return fmt.Sprint(c.Unexpected()) }
 
 func (c *childProcess) publish(line fromChild) {
 	errs := c.t.broker.publish(c.ctx, c.name, line.Messages)
-	answer := toChild{Call: line.Call, Errors: make([]childError, len(line.Messages))}
+	answer := toChild{Call: line.Call, Errors: make([]childError, len(line.Messages)), Accepted: c.t.broker.count()}
 	for i, err := range errs {
 		if err != nil {
 			answer.Errors[i] = childError{Text: err.Error(), Permanent: relay.IsPermanent(err), Unavailable: relay.IsUnavailable(err)}

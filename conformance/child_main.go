@@ -28,8 +28,19 @@ type Reopen func(source string) (dialect.Dialect, *sql.DB, error)
 // envChild is the environment variable that marks a process as a child of the suite.
 const envChild = "OUTBOX_CONFORMANCE_CHILD"
 
-// exitUnserved is the exit code of a child process that ends on an [unserved] error.
+// exitUnserved is the exit code of a child process that ends on an [unserved] error, or on [errNoStart].
 const exitUnserved = 75
+
+// errNoStart means that the server has kept a child's relay or consumer from starting.
+var errNoStart = errors.New("start")
+
+// ofRun marks an error of a program's Run that comes from the server.
+func ofRun(err error) error {
+	if fromServer(err) {
+		return fmt.Errorf("%w: %w", errNoStart, err)
+	}
+	return err
+}
 
 // childReady records that the program calls Child. Without that call, a child process would run the
 // program's normal main.
@@ -53,7 +64,7 @@ func Child(reopen Reopen) {
 	})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "conformance child:", err)
-		if engine != nil && unserved(engine, err) {
+		if errors.Is(err, errNoStart) || engine != nil && unserved(engine, err) {
 			os.Exit(exitUnserved)
 		}
 		os.Exit(1)
@@ -100,12 +111,12 @@ func childMain(stdin io.Reader, stdout io.Writer, reopen Reopen) error {
 
 	if spec.Member != nil {
 		w.send(fromChild{Up: true})
-		return subscribe(ctx, d, db, spec)
+		return ofRun(subscribe(ctx, d, db, spec))
 	}
 	tapped := sqlhook.Open(db, sqlhook.Hooks{Before: w.beforeStatement, After: w.afterStatement})
 	defer tapped.Close()
 	tapped.SetMaxIdleConns(5)
-	box, err := outbox.New(tapped, hooked(d, hooks{before: w.before, after: w.after, inTx: spec.SlowSettles > 0}), configOf(spec.Tables))
+	box, err := outbox.New(tapped, hooked(d, hooks{before: w.before, after: w.after, accepted: w.acceptedSoFar, inTx: spec.SlowSettles > 0}), configOf(spec.Tables))
 	if err != nil {
 		return err
 	}
@@ -115,7 +126,7 @@ func childMain(stdin io.Reader, stdout io.Writer, reopen Reopen) error {
 		return err
 	}
 	w.send(fromChild{Up: true})
-	return r.Run(ctx)
+	return ofRun(r.Run(ctx))
 }
 
 // produceAndDie writes one transaction and kills the process. It returns only on an error.
@@ -164,6 +175,14 @@ type worker struct {
 	resumed chan struct{}
 	once    sync.Once
 	first   sync.Once // reports the first poll
+	// accepted is the highest count in the broker's answers.
+	accepted int
+}
+
+func (w *worker) acceptedSoFar() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.accepted
 }
 
 func (w *worker) send(line fromChild) {
@@ -186,6 +205,7 @@ func (w *worker) listen(in *json.Decoder) error {
 			continue
 		}
 		w.mu.Lock()
+		w.accepted = max(w.accepted, line.Accepted)
 		answer := w.waiting[line.Call]
 		delete(w.waiting, line.Call)
 		w.mu.Unlock()
@@ -263,8 +283,8 @@ func (w *worker) after(_ context.Context, o op, ok bool, err error) error {
 		w.at(atClaimed)
 	case len(settled) > 0:
 		w.at(atSettled)
-		for _, o := range settled {
-			w.send(fromChild{Lane: o.lane, Settled: &o.settlement})
+		for _, part := range settled {
+			w.send(fromChild{Lane: part.lane, Settled: &part.settlement, Accepted: o.accepted})
 		}
 	case o.past && err == nil:
 		w.at(atReadPast)

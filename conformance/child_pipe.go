@@ -64,12 +64,14 @@ type (
 		Trouble  string              `json:",omitempty"` // the event's error, if the server caused it
 		Lane     int                 `json:",omitempty"`
 		Settled  *dialect.Settlement `json:",omitempty"`
+		Accepted int                 `json:",omitempty"` // the broker's count before that settle
 		Up       bool                `json:",omitempty"`
 	}
 	toChild struct {
-		Call   int
-		Errors []childError `json:",omitempty"`
-		Resume bool         `json:",omitempty"`
+		Call     int
+		Errors   []childError `json:",omitempty"`
+		Accepted int          `json:",omitempty"` // how many messages the broker has accepted, with those of the call
+		Resume   bool         `json:",omitempty"`
 	}
 	childError struct {
 		Text                   string `json:",omitempty"`

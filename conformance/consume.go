@@ -150,7 +150,10 @@ func (t *trial) background(what string, run func(context.Context) error) (stop f
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.ctx))
 	var running sync.WaitGroup
 	running.Go(func() {
-		if err := run(ctx); err != nil && !errors.Is(err, context.Canceled) {
+		switch err := run(ctx); {
+		case fromServer(err):
+			t.giveUp("start %s: %v", what, err)
+		case err != nil && !errors.Is(err, context.Canceled):
 			t.error("%s ended with an error: %v", what, err)
 		}
 	})

@@ -25,6 +25,8 @@ type op struct {
 	past bool
 	// others returns an op for each additional lane that a finished settle covered. It may be nil.
 	others func() []op
+	// accepted is what hooks.accepted returned when the operation began.
+	accepted int
 }
 
 // settled returns one op for each lane that a finished operation has settled.
@@ -50,6 +52,8 @@ type hooks struct {
 	// after runs when the operation is done, and the relay gets the error that it returns. ok
 	// reports whether the store accepted the lease.
 	after func(ctx context.Context, o op, ok bool, err error) error
+	// accepted counts the messages that the broker has accepted so far.
+	accepted func() int
 	// inTx makes each settle end with a commit, even where one statement could do it all.
 	inTx bool
 }
@@ -202,6 +206,9 @@ func (s *hookedStore) around(ctx context.Context, o op, do func(ctx context.Cont
 		if err := s.hooks.before(ctx, o); err != nil {
 			return err
 		}
+	}
+	if s.hooks.accepted != nil {
+		o.accepted = s.hooks.accepted()
 	}
 	ok, err := do(ctx)
 	if s.hooks.after != nil {

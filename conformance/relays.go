@@ -114,7 +114,8 @@ func (t *trial) startWith(with relayWith) *process {
 	case with.publisher == nil:
 		with.publisher = own
 	}
-	p.box = t.boxOf(cmp.Or(with.tables, &t.tables), p.db, hooked(with.dialect, hooks{before: p.before, after: p.after}))
+	accepted := func() int { return t.broker.count() }
+	p.box = t.boxOf(cmp.Or(with.tables, &t.tables), p.db, hooked(with.dialect, hooks{before: p.before, after: p.after, accepted: accepted}))
 	cfg := quick(p.name)
 	if t.target.Beside != nil {
 		cfg.PollMax = 0
@@ -133,7 +134,7 @@ func (t *trial) startWith(with relayWith) *process {
 		defer close(p.done)
 		defer stopWake()
 		err := r.Run(ctx)
-		if unserved(t.target.Dialect, err) && !p.killed() {
+		if (fromServer(err) || unserved(t.target.Dialect, err)) && !p.killed() {
 			t.giveUp("start %s: %v", p.name, err)
 		}
 		p.mu.Lock()
@@ -191,8 +192,8 @@ func (p *process) before(context.Context, op) error {
 }
 
 func (p *process) after(_ context.Context, o op, ok bool, err error) error {
-	for _, o := range o.settled(ok, err) {
-		p.t.broker.settled(p.name, o.lane, &o.settlement)
+	for _, part := range o.settled(ok, err) {
+		p.t.broker.settled(p.name, part.lane, &part.settlement, o.accepted)
 	}
 	if err != nil && p.alive.Err() != nil {
 		return errKilled // retries would delay the scenario's end by the grace period

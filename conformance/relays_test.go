@@ -1,6 +1,11 @@
 package conformance
 
-import "testing"
+import (
+	"context"
+	"testing"
+
+	"github.com/outbox-suite/outbox/relay"
+)
 
 // A scenario may run a dozen relays in turn, and a server may allow only 100 connections.
 func TestStoppedRelayClosesOnlyItsOwnPool(t *testing.T) {
@@ -16,6 +21,34 @@ func TestStoppedRelayClosesOnlyItsOwnPool(t *testing.T) {
 			t.error("the pool of a stopped relay is still open")
 		}
 		t.must(borrower.db.PingContext(t.ctx), "use a pool that a stopped relay had borrowed")
+	}})
+	if res.Status != Passed {
+		t.Errorf("got %+v, want %s", res, Passed)
+	}
+}
+
+// A relay may publish a message again before the suite hears of the settle that has parked it. If the relay then dies,
+// that explains a duplicate.
+func TestSettleCoversNoLaterAcceptance(t *testing.T) {
+	target, err := fileTarget(t, "").withDefaults()
+	if err != nil {
+		t.Fatal(err)
+	}
+	res := run(t.Context(), &target, &Scenario{run: func(t *trial) {
+		m := t.enqueue("a", 1)[0]
+		t.broker.when(anyMessage, refuse(relay.Permanent(errRefused)))
+		retries := hooked(t.target.Dialect, hooks{after: func(_ context.Context, o op, _ bool, err error) error {
+			if len(o.settlement.Failed) > 0 {
+				t.broker.accept("relay-1", &relay.Message{Message: m, Lane: o.lane})
+			}
+			return err
+		}})
+		r := t.startWith(relayWith{dialect: retries})
+		t.await("the retry", func() bool { return t.broker.count() > 0 })
+		r.stop()
+		t.broker.died(r.name)
+		_, mayRepeat := t.broker.history()
+		t.expect("explained duplicates", mayRepeat[m.ID], 1)
 	}})
 	if res.Status != Passed {
 		t.Errorf("got %+v, want %s", res, Passed)

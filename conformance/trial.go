@@ -46,6 +46,8 @@ type trial struct {
 	// withRoutines is set if the scenario calls the routines.
 	withRoutines bool
 	shareTx      bool
+	// settingUp is set until the scenario's tables are ready.
+	settingUp bool
 
 	// advanced counts progress. controlTable receives the control writes, which show that the server
 	// works; see watch.go.
@@ -103,7 +105,9 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 		stopsServer: s.Soak || slices.Contains(s.Needs, Restart) || slices.Contains(s.Needs, Crash),
 	}
 	t.phase(ctx.Done(), defaultPatience, func() { //nolint:contextcheck // clean-ups outlive the deadline on purpose
+		t.settingUp = true
 		t.setUp(s)
+		t.settingUp = false
 		s.run(t)
 	})
 	t.phase(ctx.Done(), defaultPatience, t.stopAll)
@@ -265,10 +269,10 @@ func (t *trial) fail(format string, args ...any) {
 }
 
 // error records a broken promise and continues. The scenario becomes inconclusive instead if an
-// argument is an [unserved] error, or if a background connection has failed before.
+// argument is an [unserved] error or the server's error in the set-up, or if a background connection has failed before.
 func (t *trial) error(format string, args ...any) {
 	for _, arg := range args {
-		if err, ok := arg.(error); ok && !t.run.Interrupted() && unserved(t.target.Dialect, err) {
+		if err, ok := arg.(error); ok && !t.run.Interrupted() && (unserved(t.target.Dialect, err) || t.settingUp && fromServer(err)) {
 			t.giveUp(format, args...)
 			return
 		}

@@ -38,6 +38,13 @@ func unserved(d dialect.Dialect, err error) bool {
 	return class == dialect.Transient || class == dialect.OutcomeUnknown
 }
 
+// fromServer reports whether err is a statement's failure, and not a refusal by the outbox. That breaks no
+// promise while tables are set up, or while a program starts. Only at its start does Run return such an error.
+func fromServer(err error) bool {
+	e, ok := errors.AsType[*outbox.Error](err)
+	return ok && !errors.Is(e.Err, outbox.ErrNotReady) && !errors.Is(err, context.Canceled)
+}
+
 // classOf returns the class of err. It prefers the class in an [outbox.Error], because during a move
 // the error may come from an engine other than d.
 func classOf(d dialect.Dialect, err error) dialect.Class {

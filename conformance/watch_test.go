@@ -1,10 +1,13 @@
 package conformance
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"encoding/json"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,8 +16,10 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 )
@@ -24,6 +29,47 @@ type lateConnector struct{ driver.Connector }
 
 func (lateConnector) Connect(context.Context) (driver.Conn, error) {
 	return nil, os.ErrDeadlineExceeded
+}
+
+// uninspectable is a dialect whose server fails with an error of no known class.
+type uninspectable struct{ dialect.Dialect }
+
+func (d uninspectable) Bind(tables dialect.Tables) (dialect.Store, error) {
+	s, err := d.Dialect.Bind(tables)
+	return uninspectableStore{s}, err
+}
+
+type uninspectableStore struct{ dialect.Store }
+
+func (uninspectableStore) Inspect(context.Context, dialect.DB) (dialect.Inspection, error) {
+	return dialect.Inspection{}, errors.New("cache lookup failed")
+}
+
+func TestServersErrorInTheSetUpGivesNoVerdict(t *testing.T) {
+	target, err := fileTarget(t, "").withDefaults()
+	if err != nil {
+		t.Fatal(err)
+	}
+	target.Dialect = uninspectable{target.Dialect}
+	res := run(t.Context(), &target, &Scenario{run: func(t *trial) { t.fail("the scenario has begun") }})
+	if res.Status != Inconclusive || !strings.Contains(res.Reason, "cache lookup failed") {
+		t.Errorf("got %+v, want %s with the server's error", res, Inconclusive)
+	}
+}
+
+func TestServersErrorAtAChildsStartGivesNoVerdict(t *testing.T) {
+	spec, err := json.Marshal(childSpec{Tables: dialect.Tables{Prefix: "outbox", Lanes: 1}, Config: quick("child")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	parent, _ := io.Pipe() // it stays open, because a child exits with its parent
+	err = childMain(io.MultiReader(bytes.NewReader(spec), parent), io.Discard, func(string) (dialect.Dialect, *sql.DB, error) {
+		db, err := sqlite.Open(filepath.Join(t.TempDir(), "outbox.db"))
+		return uninspectable{sqlite.New()}, db, err
+	})
+	if !errors.Is(err, errNoStart) {
+		t.Errorf("the child ended with %v, want an error that gives no verdict", err)
+	}
 }
 
 func TestSlowOrBroken(t *testing.T) {
@@ -126,6 +172,23 @@ func TestSlowOrBroken(t *testing.T) {
 			t.startWith(relayWith{db: t.adopt(sql.OpenDB(lateConnector{}))})
 			t.await("the relay", never)
 		}, Inconclusive, "start relay-1"},
+		{"the server fails while a relay starts", func(t *trial, _ *atomic.Bool) {
+			t.startWith(relayWith{dialect: uninspectable{t.target.Dialect}})
+			t.await("the relay", never)
+		}, Inconclusive, "start relay-1: relay: check (sqlite): cache lookup failed"},
+		{"the server fails while a receiver starts", func(t *trial, _ *atomic.Bool) {
+			t.receive(t.receiver(uninspectable{t.target.Dialect}, receive.Config{}))
+			t.await("the receiver", never)
+		}, Inconclusive, "start a receiver"},
+		{"the server fails while a consumer starts", func(t *trial, _ *atomic.Bool) {
+			t.target = &Target{Dialect: uninspectable{t.target.Dialect}, Open: t.target.Open, Patience: t.target.Patience}
+			t.background("a consumer", t.newConsumer(t.box, consumer.Config{}, nil).Run)
+			t.await("the consumer", never)
+		}, Inconclusive, "start a consumer"},
+		{"a relay refuses its tables", func(t *trial, _ *atomic.Bool) {
+			t.startWith(relayWith{tables: new(tablesOf(t.target, "missing"))})
+			t.await("the relay", never)
+		}, Failed, "do not exist"},
 		{"the destination of a move times out", func(t *trial, _ *atomic.Bool) {
 			t.target.MoveTo = &Target{Dialect: t.target.Dialect, Open: func(context.Context) (*sql.DB, error) {
 				return nil, os.ErrDeadlineExceeded
