@@ -2,7 +2,7 @@ package dialect
 
 import (
 	"fmt"
-	"math/big"
+	"math/bits"
 	"strconv"
 	"strings"
 )
@@ -27,8 +27,6 @@ func Expand(text string, t Tables, quote func(string) string) string {
 		}
 		return quote(t.Schema) + "." + name
 	}
-	wrap := new(big.Int).Lsh(big.NewInt(1), 64)
-	wrap.Mod(wrap, big.NewInt(int64(t.Lanes)))
 	value := func(token string) (_ string, ok bool) {
 		switch token {
 		case "ready":
@@ -40,7 +38,7 @@ func Expand(text string, t Tables, quote func(string) string) string {
 		case "lanes":
 			return strconv.Itoa(t.Lanes), true
 		case "wrap":
-			return wrap.String(), true
+			return strconv.FormatUint(bits.Rem64(1, 0, uint64(t.Lanes)), 10), true //nolint:gosec // the number is positive
 		}
 		if name, ok := strings.CutPrefix(token, "name:"); ok && name != "" && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz_") == "" {
 			return quote(t.Prefix + "_" + name), true
@@ -48,15 +46,18 @@ func Expand(text string, t Tables, quote func(string) string) string {
 		return "", false
 	}
 	// Replace in one pass, so that a name that looks like a placeholder is not replaced again.
-	parts := strings.SplitAfter(text, "}")
-	for i, part := range parts[:len(parts)-1] {
-		if open := strings.LastIndexByte(part, '{'); open >= 0 {
+	var b strings.Builder
+	b.Grow(len(text) + len(text)/4)
+	for part := range strings.SplitAfterSeq(text, "}") {
+		if open := strings.LastIndexByte(part, '{'); open >= 0 && strings.HasSuffix(part, "}") {
 			if v, ok := value(part[open+1 : len(part)-1]); ok {
-				parts[i] = part[:open] + v
+				b.WriteString(part[:open])
+				part = v
 			}
 		}
+		b.WriteString(part)
 	}
-	return strings.Join(parts, "")
+	return b.String()
 }
 
 // Validate checks the rules common to all engines. longest is the engine's maximum

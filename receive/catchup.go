@@ -163,7 +163,7 @@ func (r *Receiver) checkCatchUp(ctx context.Context, from *Producer, since time.
 	if since.IsZero() || since.After(time.Now()) {
 		return &outbox.InvalidError{Field: "since", Reason: "must be a time in the past, before the first missing message was published"}
 	}
-	if err := r.outbox.Check(ctx); err != nil {
+	if _, err := r.check(ctx); err != nil {
 		return err
 	}
 	c, err := reception.Open(ctx, r.outbox)
@@ -181,7 +181,7 @@ func (r *Receiver) checkCatchUp(ctx context.Context, from *Producer, since time.
 	if err := reception.RefuseAsProducer(ctx, from.Outbox); err != nil {
 		return from.wrap(err)
 	}
-	return r.identify(ctx)
+	return nil
 }
 
 // catchUpFlags formats a catch-up for the audit log.

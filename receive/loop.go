@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 )
 
@@ -19,14 +20,20 @@ func (r *Receiver) identify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	found, err := r.outbox.Inspect(ctx)
+	if err == nil {
+		r.noteIdentity(found)
+	}
+	return err
+}
+
+func (r *Receiver) noteIdentity(found dialect.Inspection) {
 	switch {
-	case err != nil || found.Version == 0: // ask again when the tables are there
+	case found.Version == 0: // ask again when the tables are there
 	case found.Identity == "":
 		r.identity.Store(new(""))
 	default:
 		r.identity.Store(new(frozen.Digest(found.Identity)))
 	}
-	return err
 }
 
 // shortIdentity returns the digest of the outbox's identity, or "".

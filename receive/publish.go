@@ -79,10 +79,7 @@ func (*Receiver) KeepsOrder() bool { return true }
 // Probe implements [relay.Prober]. It checks the receiver's outbox.
 func (r *Receiver) Probe(ctx context.Context) (relay.Broker, error) {
 	summary := fmt.Sprintf("the outbox %q on %s", r.outbox.Tables().Prefix, r.outbox.Dialect().Name())
-	found, err := r.outbox.Inspect(ctx)
-	if err != nil || len(r.outbox.Problems(found))+len(found.Warnings) > 0 {
-		err = r.outbox.Check(ctx) // it words the problems, and logs the warnings
-	}
+	found, err := r.check(ctx)
 	if err == nil {
 		err = r.checkOrigin(ctx)
 	}

@@ -47,9 +47,19 @@ type Advisor struct {
 	pausedUntil map[string]time.Time // by subject
 }
 
+type withoutAdvice struct{}
+
+// WithoutAdvice returns a context under which an inspection skips the queries that can only warn.
+func WithoutAdvice(ctx context.Context) context.Context {
+	return context.WithValue(ctx, withoutAdvice{}, true)
+}
+
 // Run runs what [Report.Advise] has scheduled, and warns of each subject that it cannot finish. It fails only if it gets
 // no connection, or if ctx ends. Call it outside any transaction: a canceled query may close its connection.
 func (a *Advisor) Run(ctx context.Context, db dialect.DB, found *Report) error {
+	if ctx.Value(withoutAdvice{}) != nil {
+		return nil
+	}
 	for _, part := range found.advice {
 		if a.paused(part.subject) {
 			found.tooSlow(part.subject)

@@ -18,6 +18,7 @@ type Opened struct {
 	flags  string // choose it in a suggested command
 	inShop bool
 	whole  bool // see At
+	logs   bool // Check logs its warnings
 }
 
 // Connect completes the result of t.Prepare. It fails unless the database is ready.
@@ -49,9 +50,18 @@ func (o *Opened) Limit(n int) {
 // Close closes the database. It ignores the error because no write is pending.
 func (o *Opened) Close() { _ = o.DB().Close() }
 
+// CheckFound is like [outbox.Outbox.Check] for an inspection that was just made. Only if that has findings does it
+// inspect again, for Check to word the problems and log the warnings.
+func (o *Opened) CheckFound(ctx context.Context, in dialect.Inspection) error {
+	if len(o.Problems(in)) == 0 && (len(in.Warnings) == 0 || !o.logs) {
+		return nil
+	}
+	return o.Outbox.Check(ctx)
+}
+
 // checked returns o if its database is ready, and closes it otherwise.
 func (o *Opened) checked(ctx context.Context) (*Opened, error) {
-	if err := o.Check(ctx); err != nil {
+	if err := o.SuggestPrefix(ctx, o.AddressError(o.CheckFound(ctx, o.Found))); err != nil {
 		o.Close()
 		return nil, err
 	}

@@ -44,11 +44,11 @@ func (s Server) Open(ctx context.Context, t Target) (*Opened, error) {
 	if err := s.Exists(); err != nil {
 		return nil, err
 	}
-	o, err := t.Bind(ctx, s.DB, s.Engine)
+	o, err := t.Bind(t.checking(ctx), s.DB, s.Engine)
 	if err != nil {
 		return nil, err
 	}
-	return o, o.AddressError(o.Outbox.Check(ctx))
+	return o, o.AddressError(o.CheckFound(ctx, o.Found))
 }
 
 // CheckReceiver reports what is wrong with the settings of a receiver and its outbox. It does no I/O.

@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/diagnose"
 	shellword "github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
@@ -157,12 +158,12 @@ func (t *Target) Bind(ctx context.Context, db *sql.DB, e Engine) (*Opened, error
 		right.Lanes = found.Lanes
 		return right.Bind(ctx, db, e)
 	}
-	return &Opened{Outbox: o, Engine: e, Found: found, flags: t.Place(e).Flags, inShop: t.InShop, whole: t.whole}, nil
+	return &Opened{Outbox: o, Engine: e, Found: found, flags: t.Place(e).Flags, inShop: t.InShop, whole: t.whole, logs: t.Log != nil}, nil
 }
 
 // Open opens an outbox whose database is ready.
 func (t *Target) Open(ctx context.Context, p *cli.Process) (*Opened, error) {
-	o, err := t.Examine(ctx, p)
+	o, err := t.Examine(t.checking(ctx), p)
 	if err != nil {
 		return nil, err
 	}
@@ -170,6 +171,14 @@ func (t *Target) Open(ctx context.Context, p *cli.Process) (*Opened, error) {
 		return o, nil
 	}
 	return o.checked(ctx)
+}
+
+// checking returns the context for an inspection whose warnings only go to the log.
+func (t *Target) checking(ctx context.Context) context.Context {
+	if t.Log == nil {
+		return diagnose.WithoutAdvice(ctx)
+	}
+	return ctx
 }
 
 // Examine opens an existing outbox even if it has problems, for commands that report those problems.

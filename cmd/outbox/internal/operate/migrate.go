@@ -121,10 +121,10 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 			return scope.Reply{}, err
 		}
 	}
-	if err := o.Outbox.Check(ctx); err != nil {
-		return scope.Reply{}, err
-	}
 	now, err := o.Inspect(ctx)
+	if err == nil {
+		err = o.CheckFound(ctx, now)
+	}
 	if err != nil {
 		return scope.Reply{}, err
 	}

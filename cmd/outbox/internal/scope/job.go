@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
+	"github.com/outbox-suite/outbox/internal/engines/diagnose"
 	"github.com/outbox-suite/outbox/internal/operators/selection"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
@@ -157,7 +158,7 @@ func (s *Scope) runOne(ctx context.Context, p *cli.Process, j Job, out *output) 
 	if err := j.refuses(database.Server{DSN: s.DSN, Engine: e}, s.Target); err != nil {
 		return s.Target.Place(e).AddressError(err)
 	}
-	o, err := s.Inspect(ctx, p)
+	o, err := s.Inspect(j.Needs.inspecting(ctx), p)
 	if err != nil {
 		return s.Target.Place(e).AddressError(err)
 	}
@@ -202,7 +203,7 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 		return Reply{}, err
 	}
 	o, err := statusreport.Ask(ctx, server, s.Timeout, func(ctx context.Context) (*database.Opened, error) {
-		o, err := m.Tables.Bind(ctx, m.Server.DB, m.Server.Engine)
+		o, err := m.Tables.Bind(j.Needs.inspecting(ctx), m.Server.DB, m.Server.Engine)
 		if err != nil {
 			return nil, err
 		}
@@ -255,6 +256,14 @@ func (j Job) refuses(server database.Server, t database.Target) (err error) {
 		err = server.Exists()
 	}
 	return err
+}
+
+// inspecting returns the context for an outbox's inspection. A job that needs a ready outbox shows no warnings.
+func (n need) inspecting(ctx context.Context) context.Context {
+	if n == needsReady {
+		return diagnose.WithoutAdvice(ctx)
+	}
+	return ctx
 }
 
 // check returns an error if o does not meet the requirement n.
