@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 const sqliteDriver = "modernc.org/sqlite"
@@ -67,6 +69,7 @@ func main() {}
 `
 
 func TestGoSumOfAService(t *testing.T) {
+	level.Long(t, "runs go mod tidy")
 	const limit = 80
 	root, err := filepath.Abs("../../..")
 	if err != nil {
@@ -97,5 +100,21 @@ func TestGoSumOfAService(t *testing.T) {
 	// A real service's go.sum has two more lines for this module, which a replace directive omits here.
 	if got := bytes.Count(sums, []byte("\n")) + 2; got > limit {
 		t.Errorf("the go.sum of a service with pgx and NATS has %d lines, want at most %d:\n%s", got, limit, sums)
+	}
+}
+
+// The README's first command runs this program, so a newcomer waits for all that it links.
+func TestQuickstartIsLight(t *testing.T) {
+	t.Parallel()
+	byPath := index(list(t))
+	linked := modules(byPath[module+"/examples/quickstart"], byPath)
+	if !slices.Contains(linked, sqliteDriver) {
+		t.Fatalf("the quickstart links %q, want SQLite among them", linked)
+	}
+	needed := append(modules(byPath[module+"/sqlite"], byPath), "golang.org/x/text")
+	for _, m := range linked {
+		if !slices.Contains(needed, m) {
+			t.Errorf("the quickstart links %s, which a service on SQLite does not need", m)
+		}
 	}
 }
