@@ -13,7 +13,8 @@ help: ## list the targets
 PACKAGES ?= ./... ./test/...
 PRODUCT = $(filter-out ./test/%,$(PACKAGES))
 TESTS = $(patsubst ./test/%,./%,$(filter ./test/%,$(PACKAGES)))
-go = status=0; $(if $(PRODUCT),go $1 $2 $(PRODUCT) || status=1;) $(if $(TESTS),go $1 -C test $2 $(TESTS) || status=1;) exit $$status
+# TEST_WORK may name a workspace for that module. Its tests run outside the workspace.
+go = status=0; $(if $(PRODUCT),go $1 $2 $(PRODUCT) || status=1;) $(if $(TESTS),GOWORK=$(TEST_WORK) go $1 -C test $2 $(if $(and $(TEST_WORK),$(filter test,$1)),-exec='env GOWORK=') $(TESTS) || status=1;) exit $$status
 
 test: ## the short tests, without a database server
 	export OUTBOX_TEST_CONTAINERS=off $(patsubst %,%=,$(filter OUTBOX_TEST_%_DSN,$(.VARIABLES))); $(call go,test)
@@ -49,7 +50,7 @@ suite: ## the conformance suite in a container: make suite ON=postgres:18
 	OUTBOX_TEST_CONTAINERS=$(ON) OUTBOX_REQUIRE=$(ON) OUTBOX_LONG=1 go test -v -count=1 -timeout=2h -run='^TestConformance$$' $(value TESTFLAGS) ./$(FOLDER)/integration
 
 conformance: ## the conformance suite at full size on every engine that is there
-	export OUTBOX_FULL=1; $(call go,test,-count=1 -timeout 60m -run Conformance -v)
+	export OUTBOX_LONG=1 OUTBOX_FULL=1; $(call go,test,-count=1 -timeout 60m -run Conformance -v)
 
 # The linter is built here, because one from an older Go cannot read this code. Its cache holds
 # absolute paths, so each folder has its own.
@@ -58,7 +59,7 @@ LINT := go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINT_VE
 LINTED := . test internal/testing/behavior/services
 lint: export GOLANGCI_LINT_CACHE = $(shell go env GOCACHE)/outbox-lint$(CURDIR)
 lint: ## all linters, go vet among them
-	for m in $(LINTED); do (cd $$m && $(LINT) run --allow-serial-runners) || exit 1; done
+	for m in $(LINTED); do (cd $$m && GOWORK=$$([ $$m != test ] || echo $(TEST_WORK)) $(LINT) run --allow-serial-runners) || exit 1; done
 
 vuln: ## check for known vulnerabilities; VULNDB may name a copy of the database
 	$(TOOL) govulncheck $(if $(VULNDB),-db=$(VULNDB)) -scan=package ./...

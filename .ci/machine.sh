@@ -35,9 +35,10 @@ unset GOFLAGS
 export GOENV=$tmp/go.env
 go env -w GOFLAGS="$flags"
 
-# A machine is fresh until a run has filled Go's caches.
-warm_mark=$(go env GOCACHE)/outbox-ci-warm
-[[ -e $warm_mark ]] && fresh= || fresh=1
+# Under -trimpath, the module test would compile the product again, as the version that it requires. In a workspace,
+# the two share their compiled packages. `make verify` keeps their other requirements equal.
+export TEST_WORK=$tmp/test.work
+GOWORK=$TEST_WORK go work init "$PWD" "$PWD/test"
 
 # For servers' data and tests' files. The name is short because socket paths have a limit.
 scratch=$(mktemp -d /tmp/ci.XXX)
@@ -91,11 +92,15 @@ install_packages() {
 # Choosing steps needs Git and Go's downloads.
 command -v git >/dev/null || install_packages ca-certificates git
 
+if cut --delimiter=' ' --fields=1 internal/testing/releases/releases.txt | xargs --max-args=1 git cat-file -e; then
+	OUTBOX_REQUIRE+=,history
+fi
+
 start_docker() {
 	if docker info >/dev/null 2>&1; then
 		return
 	fi
-	dockerd >"$tmp/dockerd.log" 2>&1 &
+	(join_group docker && exec dockerd) >"$tmp/dockerd.log" 2>&1 &
 	dockerd_pid=$!
 	local deadline=$((SECONDS + 60))
 	until docker info >/dev/null 2>&1; do
@@ -144,31 +149,22 @@ prepare() {
 	check_languages
 	install_packages "${debian_packages[@]}"
 	go version
+	make_groups
 	start_docker
+	[[ $(docker info --format '{{.CgroupDriver}}') == cgroupfs ]] || docker_counts= # systemd takes only its own groups
 	ln --symbolic /usr/lib/postgresql/15 "$tmp/postgres15"
 	chmod 711 "$tmp" # the servers run as other users
 	mount --types tmpfs tmpfs "$scratch" || echo "test data stays on disk, which is slower"
 	chmod 1777 "$scratch"
-	unset OUTBOX_TEST_{POSTGRES,MYSQL,MARIADB}_DSN OUTBOX_LONG OUTBOX_TEST_CONTAINERS ENGINE
+	unset OUTBOX_TEST_{POSTGRES,MYSQL,MARIADB}_DSN OUTBOX_LONG OUTBOX_TEST_{CONTAINERS,CGROUP} ENGINE
 	export OUTBOX_TEST_NETWORK=host TESTCONTAINERS_RYUK_DISABLED=true TMPDIR=$scratch
-	# Google ships its emulator only from its own servers.
-	if [[ -n ${OUTBOX_TEST_PUBSUB_EMULATOR:-} ]] || dpkg-query --status google-cloud-cli-pubsub-emulator &>/dev/null; then
-		OUTBOX_REQUIRE+=,pubsub-emulator
-	else
-		echo "the tests on Pub/Sub's emulator DO NOT RUN: install google-cloud-cli-pubsub-emulator, or name its jar in OUTBOX_TEST_PUBSUB_EMULATOR"
-	fi
-	if cut --delimiter=' ' --fields=1 internal/testing/releases/releases.txt | xargs --max-args=1 git cat-file -e; then
-		OUTBOX_REQUIRE+=,history
-	else
-		echo "the tests of released programs DO NOT RUN: this clone lacks a released commit"
-	fi
+	[[ $OUTBOX_REQUIRE == *,history* ]] || echo "the tests of released programs DO NOT RUN: this clone lacks a released commit"
 	say "tests"
 }
 
 # finish: waits for all steps, and reports on the run.
 finish() {
 	await_steps 0
-	((${#names[@]} < ${#files[@]})) || touch "$warm_mark"
 	report
 	((${#names[@]} == 0)) || check_leftovers
 }

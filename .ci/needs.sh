@@ -44,9 +44,9 @@ get() {
 	mv "$tmp/get.out" "$tmp/$1.got"
 }
 
-# in_turn LOCK COMMAND...: runs the command while no other step holds the lock. This does not count as the step's time.
+# in_turn LOCK COMMAND...: runs the command while no other step holds the lock. This does not count as the step's cost.
 in_turn() {
 	local start=$SECONDS
-	{ flock 9 && "${@:2}" 9>&-; } 9>"$tmp/$1.lock" || return
+	(join_group preparation && flock 9 && "${@:2}" 9>&-) 9>"$tmp/$1.lock" || return
 	began=$((began + SECONDS - start))
 }

@@ -3,7 +3,7 @@
 readonly usage="usage: $0 [--list] [--resume] [--shard K/N] [PATTERN]
 
   PATTERN      only the steps whose names or packages match this regular expression, in any case
-  --resume     only the steps that have not passed on this tree
+  --resume     only the steps that have not passed with their present inputs
   --shard K/N  only the Kth of N parts, such as 1/4
   --list       print the names of these steps, and run none"
 

@@ -1,5 +1,5 @@
-# Runs the steps of .ci/run or .ci/long side by side and reports on them. It needs options.sh,
-# results.sh, $fresh, and the function prepare, which it calls before the first step.
+# Runs the steps of .ci/run or .ci/long side by side and reports on them. It needs options.sh, cpu.sh,
+# results.sh, the folder $tmp, and the function prepare, which it calls before the first step.
 
 declare -A files=()   # the records of all steps, chosen or not
 chosen=0 resumed=0    # counts of steps
@@ -7,15 +7,8 @@ slots=1
 names=()              # of the steps, by number
 declare -A running=() # the numbers of the running steps, by process
 failed=()             # numbers
-shares=()             # the seconds that each step should take, by number; empty if it has no share
 keyword=              # what the pattern must contain for the next step
-limit=                # the seconds that the whole run should take
-
-# Linux shares CPU time by session, and every PostgreSQL backend is a session, so one busy server
-# can starve all other steps and containers. A control group for each step shares it evenly.
-# Under cgroup v2 with systemd, sessions do not count and the groups are not needed.
-groups=$(awk -F: '$2 ~ /(^|,)cpu(,|$)/ { print "/sys/fs/cgroup/cpu" $3 }' /proc/self/cgroup)
-[[ -z $groups ]] || groups=$(mktemp --directory "$groups/outbox-ci.XXX" 2>/dev/null) || groups=
+released=/dev/null    # a file with the CPU seconds of the last release's steps
 
 say() { printf '\n=== %s, at %d s\n' "$*" "$SECONDS"; }
 
@@ -25,18 +18,9 @@ stage() {
 	slots=$1
 }
 
-# seconds WARM[/FRESH]: prints the number that applies to this machine.
-seconds() { if [[ -n $fresh ]]; then echo "${1#*/}"; else echo "${1%/*}"; fi; }
-
-# step [WARM[/FRESH]] NAME COMMAND...: starts a step as soon as a slot is free. The numbers are its share of the
-# time in seconds, with warm caches and on a fresh machine. The command must check its own errors, because
-# bash's -e does not reach into it.
+# step NAME COMMAND...: starts a step as soon as a slot is free. The command must check its own errors, because
+# bash's -e does not reach into it. Its words that begin with ./ are the packages that it tests.
 step() {
-	local share=
-	if [[ $1 =~ ^[0-9/]+$ ]]; then
-		share=$(seconds "$1")
-		shift
-	fi
 	wanted "$@" || return 0
 	[[ -z $list ]] || { echo "$1" && return; }
 	if ((${#names[@]} == 0)); then
@@ -45,16 +29,15 @@ step() {
 	fi
 	await_steps $((slots - 1))
 	local n=${#names[@]}
-	names+=("$1") shares+=("$share")
-	rm --force "$(record "$1").passed"
+	names+=("$1")
 	set -m # a process group of its own, for stop_steps
 	(
 		set +m
-		[[ -z $groups ]] || { mkdir "$groups/$n" && echo "$BASHPID" >"$groups/$n/cgroup.procs"; } || true
+		join_group "$n"
 		began=$SECONDS port=$((10000 + 20 * n)) status=0
-		"${@:2}" || status=$?
+		pass=$(pass_of "$@") && rm --force "$pass" && "${@:2}" || status=$?
 		echo $((SECONDS - began)) >"$tmp/$n.time"
-		((status)) || [[ -e $tmp/$n.not-run ]] || record_pass "$1"
+		((status)) || [[ -e $tmp/$n.not-run ]] || record_pass "$pass" "$@"
 		exit "$status"
 	) </dev/null >"$(record "$1").log" 2>&1 &
 	set +m
@@ -73,7 +56,7 @@ wanted() {
 	(((${#files[@]} - 1) % ${shard#*/} + 1 == ${shard%/*})) && matches "$@" || return 1
 	[[ $only == *"$keyword"* ]] || return 1
 	((++chosen))
-	if [[ -n $resume && -e $file.passed ]]; then
+	if [[ -n $resume && -e $(pass_of "$@") ]]; then
 		((++resumed))
 		return 1
 	fi
@@ -104,7 +87,7 @@ await_steps() {
 			if [[ -e $tmp/$n.not-run ]]; then
 				echo "--- ${names[n]}: NOT RUN: $(cat "$tmp/$n.not-run")" | tee --append "$tmp/not-run"
 			elif wait "$pid"; then
-				cat "$(record "${names[n]}")".{passed,log} 2>/dev/null || true # only one exists
+				cat "$(record "${names[n]}").log"
 				echo "--- ${names[n]}: passed in $(cat "$tmp/$n.time") s"
 			else
 				failed+=("$n")
@@ -121,16 +104,36 @@ stop_steps() {
 	done 2>/dev/null
 }
 
-remove_groups() { [[ -z $groups ]] || find "$groups" -depth -type d -delete; }
-
-# time_line TOOK SHARE NAME: prints a time beside its share, which may be empty.
-time_line() {
-	local over=
-	[[ -z $2 ]] || (($1 <= $2)) || over=", OVER by $(($1 - $2)) s"
-	printf '%5s s %-10s %s%s\n' "$1" "${2:+of $2 s}" "$3" "$over"
+# cost_line CPU SECONDS NAME: prints a step's times beside those of the last release, and keeps them for the next.
+cost_line() {
+	local before
+	before=$(awk -F '	' -v name="$3" '$2 == name { print $1 }' "$released")
+	printf '%7s %12s %7s  %s
+' "$1" "${before:--}" "$2" "$3"
+	printf '%s	%s
+' "$1" "$3" >>"$results/cpu.txt"
 }
 
-# report: prints each failure and each step's time. It fails unless every step passed. A time fails
+report_costs() {
+	local n
+	say "costs in seconds"
+	: >"$results/cpu.txt"
+	printf '%7s %12s %7s
+' CPU "last release" elapsed
+	for n in "${!names[@]}"; do
+		cost_line "$(cpu_seconds "$n")" "$(cat "$tmp/$n.time")" "${names[n]}"
+	done | sort --numeric-sort --reverse
+	cost_line "$(cpu_seconds preparation)" - "compiling and downloads"
+	cost_line "$(cpu_seconds docker)" - "Docker"
+	if ((${#names[@]} == ${#files[@]})); then
+		cost_line "$(cpu_seconds)" "$SECONDS" "the whole run"
+	else
+		cost_line "$(cpu_seconds)" "$SECONDS" "these steps"
+	fi
+	[[ -n $docker_counts ]] || echo "on this machine, the CPU seconds leave out containers"
+}
+
+# report: prints each failure and each step's cost. It fails unless every step passed. A cost fails
 # nothing, since the machine may be slow or busy.
 report() {
 	local n other='' part=''
@@ -142,11 +145,7 @@ report() {
 		say "output of ${names[n]}"
 		grep --text --invert-match --extended-regexp '🐳|✅|⏳|🔔|🚫' "$(record "${names[n]}").log" || true # testcontainers' progress
 	done
-	say "times${fresh:+ on a fresh machine}"
-	for n in "${!names[@]}"; do
-		time_line "$(cat "$tmp/$n.time")" "${shares[n]}" "${names[n]}"
-	done | sort --numeric-sort --reverse
-	time_line "$SECONDS" "$limit" "the whole run"
+	((${#names[@]} == 0)) || report_costs
 	say "finished"
 	[[ -z $resume ]] || echo "$resumed of $chosen steps had passed before"
 	for n in "${failed[@]}"; do

@@ -115,6 +115,7 @@ func startContainerOnce(ctx context.Context, daemon *client.Client, name, versio
 		}),
 		testcontainers.WithExposedPorts(e.port),
 		network,
+		docker.ControlGroup(),
 		testcontainers.WithWaitStrategyAndDeadline(startTimeout, e.readyLine(listens)),
 	)
 	s := &Server{Engine: name, from: "container of " + ref, docker: daemon, ctr: ctr}

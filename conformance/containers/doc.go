@@ -20,6 +20,7 @@
 //     "postgres:12", "mysql:8.0", "mariadb:10.6", "sqlserver:2019", "oracle:21".
 //   - OUTBOX_TEST_NETWORK: with "host", PostgreSQL, MySQL and MariaDB listen directly on the
 //     host's loopback address, which avoids Docker's proxy. It needs a local Docker on Linux.
+//   - OUTBOX_TEST_CGROUP: the containers' parent control group, which then counts their CPU time.
 //   - OUTBOX_REQUIRE: a comma-separated list of what must not be skipped: an engine
 //     ("postgres"), an engine and a version prefix ("postgres:15"), or a program that
 //     tests start ("pgbouncer", "docker").

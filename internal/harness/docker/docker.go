@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"strconv"
 
 	"github.com/moby/moby/api/types/container"
@@ -41,4 +42,9 @@ func Bind(port string, host netip.Addr, hostPort int) testcontainers.CustomizeRe
 // HostNetwork puts a container on the host's network.
 func HostNetwork() testcontainers.CustomizeRequestOption {
 	return testcontainers.WithHostConfigModifier(func(c *container.HostConfig) { c.NetworkMode = "host" })
+}
+
+// ControlGroup puts a container below the control group that OUTBOX_TEST_CGROUP names, if it is set.
+func ControlGroup() testcontainers.CustomizeRequestOption {
+	return testcontainers.WithHostConfigModifier(func(c *container.HostConfig) { c.CgroupParent = os.Getenv("OUTBOX_TEST_CGROUP") })
 }

@@ -39,7 +39,7 @@ func TestGateRunsEveryMarkedPackage(t *testing.T) {
 	}
 	err := fs.WalkDir(root, ".", func(file string, _ fs.DirEntry, err error) error {
 		folder := path.Dir(file)
-		if err != nil || !strings.HasSuffix(file, "_test.go") || folder == "." {
+		if err != nil || !strings.HasSuffix(file, "_test.go") || folder == "." || folder == "internal/testing/level" {
 			return err
 		}
 		source, err := fs.ReadFile(root, file)

@@ -4,24 +4,25 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/outbox-suite/outbox/internal/testing/need"
 )
 
 // script has the steps a, b and c, and one that runs by name. The variable B holds a command that step b runs, and C is the name of step c.
+// The input of step c is the file relay, and those of the other steps are all files.
 const script = `set -euo pipefail
-fresh=
 prepare() { :; }
 work() { echo "$1" >>"$tmp/ran" && echo "output of $1" && eval "${2:-}"; }
-for part in options steps results; do source "$CI/$part.sh"; done
-remove_groups
-groups=
+for part in options cpu steps results; do source "$CI/$part.sh"; done
+go() { :; }
+input_files() { [[ ! -e unreadable ]] && { grep --recursive --no-messages '' "${@:-.}" || true; }; }
+released=$tmp/released
+printf '77\tb\n' >"$released"
 trap stop_steps EXIT
 step a work a
-step b work b "$B"
+step b work b 'eval "$B"'
 step "$C" work c "" ./relay
 by_name mutants step "mutants of relay" work mutants
 report`
@@ -34,13 +35,13 @@ type project struct {
 
 func newProject(t *testing.T) project {
 	t.Helper()
-	need.Program(t, "git")
 	t.Parallel()
 	return project{t, t.TempDir(), t.TempDir(), "c"}
 }
 
-// run runs the script. want lists the steps that must start, and then "passed" or "failed".
-func (p project) run(want, b string, args ...string) {
+// run runs the script. want lists the steps that must start, and then "passed" or "failed". Step b's
+// command is no input.
+func (p project) run(want, b string, args ...string) (output string) {
 	p.Helper()
 	scripts, err := filepath.Abs("../../../.ci")
 	if err != nil {
@@ -59,16 +60,21 @@ func (p project) run(want, b string, args ...string) {
 	if got := strings.ReplaceAll(string(ran), "\n", " ") + verdict; got != want {
 		p.Fatalf("with %q: got %q, want %q:\n%s", args, got, want, out)
 	}
+	return string(out)
+}
+
+// write adds a file to the tree.
+func (p project) write(name string) {
+	p.Helper()
+	if err := os.WriteFile(filepath.Join(p.tree, name), []byte("text"), 0o600); err != nil {
+		p.Fatal(err)
+	}
 }
 
 // keepsLog checks that the results hold step b's output.
 func (p project) keepsLog() {
 	p.Helper()
-	logs, err := filepath.Glob(p.results + "/*/long/*.log")
-	if err != nil || len(logs) != 1 {
-		p.Fatalf("got the logs %q, %v; want one", logs, err)
-	}
-	text, err := os.ReadFile(logs[0])
+	text, err := os.ReadFile(p.results + "/long/b.log")
 	if err != nil || !strings.Contains(string(text), "output of b") {
 		p.Errorf("the log holds %q, %v; want the step's output", text, err)
 	}
@@ -97,11 +103,36 @@ func TestResumeTriesWhatCouldNotRun(t *testing.T) {
 	p.run("b passed", "", "--resume")
 }
 
-func TestResultsBelongToOneTree(t *testing.T) {
+func TestResumeRepeatsWhatHasChanged(t *testing.T) {
 	p := newProject(t)
-	p.run("a b c passed", "touch new.go")
-	p.run("a b c passed", "rm new.go", "--resume")
-	p.run("b c passed", "", "--resume") // the first tree again, where only a ended before the change
+	p.run("a b c passed", "")
+	p.write("page")
+	p.run("a b passed", "", "--resume")
+	p.write("relay")
+	p.run("a b c passed", "", "--resume")
+	p.tree = t.TempDir() // another clone, with the first files
+	p.run("passed", "", "--resume")
+}
+
+func TestNoPassIfInputsChangeMeanwhile(t *testing.T) {
+	p := newProject(t)
+	p.run("b passed", "echo >page", "^b")
+	p.run("b passed", "rm page", "^b", "--resume")
+	p.run("b passed", "", "^b", "--resume")
+	p.run("passed", "", "^b", "--resume")
+}
+
+func TestUnknownInputsFailTheStep(t *testing.T) {
+	p := newProject(t)
+	p.write("unreadable")
+	p.run("failed", "", "--resume")
+}
+
+func TestReportHasTheLastRelease(t *testing.T) {
+	p := newProject(t)
+	if out := p.run("a b c passed", ""); !regexp.MustCompile(`(?m) 77 +\d+  b$`).MatchString(out) {
+		t.Errorf("the report lacks step b's 77 seconds of the last release:\n%s", out)
+	}
 }
 
 func TestShards(t *testing.T) {

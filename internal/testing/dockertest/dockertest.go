@@ -40,7 +40,7 @@ func Launch(tb testing.TB, image, port string, ready func(ctx context.Context, a
 	c := &Container{Address: freeport.Address(hostPort), engine: engine, ready: ready}
 	c.DockerContainer, err = testcontainers.Run(tb.Context(), image, append(options,
 		testcontainers.WithLabels(map[string]string{"outbox.containers.pid": strconv.Itoa(os.Getpid())}),
-		testcontainers.WithExposedPorts(port), docker.Bind(port, netip.MustParseAddr("127.0.0.1"), hostPort))...)
+		docker.ControlGroup(), testcontainers.WithExposedPorts(port), docker.Bind(port, netip.MustParseAddr("127.0.0.1"), hostPort))...)
 	if err == nil {
 		err = c.awaitReady(tb.Context())
 	}
