@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -38,6 +39,7 @@ func withMailers(t *testing.T, test func(*mailer)) {
 	t.Helper()
 	for _, keys := range []int{0, 1, 7, payments * mailsPerPayment} {
 		t.Run(fmt.Sprint(keys, " keys"), func(t *testing.T) {
+			level.LongUnless(t, keys == 7)
 			t.Parallel()
 			test(newMailer(t, keys, backlogLimit/10))
 		})

@@ -38,7 +38,7 @@ func (f *fixture) awaitStanding(id uuid.UUID, what string, ok func(outbox.Standi
 
 // An early revision handles its predecessors, but not a paused one.
 func TestEarlyRevisionRespectsAPause(t *testing.T) {
-	level.Gate(t, "waits for a retry in real time")
+	level.Long(t, "waits for a retry in real time")
 	f := newFixture(t, consumer.Config{Revisions: true})
 	f.Ignore("noted")
 	operator, err := f.Outbox().As("ada", "")

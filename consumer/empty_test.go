@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
@@ -189,6 +190,9 @@ func TestUntilEmptyWithSource(t *testing.T) {
 		"paused and full":              {source: delivering(9, 1, empty), paused: true, failure: "resume"},
 		"out of time":                  {source: delivering(22, 1, reporting(1)), handled: 23, failure: context.DeadlineExceeded.Error()},
 	} {
-		t.Run(name, func(t *testing.T) { bubble.Test(t, job.test) })
+		t.Run(name, func(t *testing.T) {
+			level.LongUnless(t, job.failure == "" || name == "down" || name == "held") // a failing job polls for minutes
+			bubble.Test(t, job.test)
+		})
 	}
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -67,6 +69,7 @@ func TestFollowUpsOfASecondRun(t *testing.T) {
 		"named tenants":      {named, pricing{service: "south", name: "total"}, "1 2 1 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			level.LongUnless(t, strings.HasSuffix(name, "correction"))
 			ledger := newFixture(t, consumer.Config{})
 			for _, p := range []pricing{c.first, c.second} {
 				f, box := p.start(t)

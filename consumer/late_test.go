@@ -159,7 +159,7 @@ func (f *fixture) wantAfter(d time.Duration, effects, dead string) {
 }
 
 func TestLateKeyBeginsAtItsLowestRevision(t *testing.T) {
-	level.Gate(t, "polls for minutes of virtual time")
+	level.Long(t, "polls for minutes of virtual time")
 	for name, begin := range map[string]func(*testing.T, *partitioned) *fixture{
 		"Start": func(t *testing.T, p *partitioned) *fixture { return newFixture(t, lateConfig(p)) },
 		"StartOfTheSource": func(t *testing.T, p *partitioned) *fixture {
@@ -324,7 +324,7 @@ func TestLateKeyWaitsForALoss(t *testing.T) {
 
 // Without a count, old messages show that a partition lags, even beside an instance that gets nothing.
 func TestLateKeyWithoutACount(t *testing.T) {
-	level.Gate(t, "polls for minutes of virtual time")
+	level.Long(t, "polls for minutes of virtual time")
 	bubble.Test(t, func(t *testing.T) {
 		p := &partitioned{uncounted: true, busy: true}
 		f := newFixture(t, lateConfig(p))
@@ -347,6 +347,7 @@ func TestLateKeyWithoutACount(t *testing.T) {
 }
 
 func TestUntilEmptyHandlesLateKeys(t *testing.T) {
+	level.Long(t, "polls for minutes of virtual time")
 	for name, c := range map[string]struct {
 		source  *partitioned
 		stalled bool
@@ -380,7 +381,7 @@ func TestUntilEmptyHandlesLateKeys(t *testing.T) {
 
 // The tries of each key grow only with the logarithm of its wait.
 func TestLateKeysInBatches(t *testing.T) {
-	level.Gate(t, "polls for minutes of virtual time")
+	level.Long(t, "polls for minutes of virtual time")
 	bubble.Test(t, func(t *testing.T) {
 		const keys = 50
 		p := new(partitioned)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
@@ -212,15 +211,10 @@ func TestManyDuplicatesLeaveNoRecords(t *testing.T) {
 
 // Two instances have a plain handler, a batch handler and an ignored type. Some calls fail.
 func TestRestoresAtRandom(t *testing.T) {
-	restores := 4
-	if !level.Everyday() {
-		restores = 15
-	}
+	restores := level.Load(15, 4)
 	for _, revisions := range []bool{false, true} {
 		t.Run(fmt.Sprint("Revisions=", revisions), func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Log("seed", seed)
-			random := rand.New(rand.NewPCG(seed, 0))
+			random := level.Rand(t)
 			f := newFixture(t, consumer.Config{})
 			f.runFlaky(revisions, consumer.Settings{})
 			f.runFlaky(revisions, consumer.Settings{ShareTx: true})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -206,9 +206,7 @@ func TestEventMayNameTheTopicWithItsPrefix(t *testing.T) {
 }
 
 func TestBatchOfSeveralTopicsKeepsEachKeysOrder(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
-	dice := rand.New(rand.NewPCG(seed, 0))
+	dice := level.Rand(t)
 	topics := []string{"orders", "customers", "carts"}
 	s := newSorter(t, consumer.Config{}, kinds["HandleBatch"], topics...)
 	var batch []relay.Message

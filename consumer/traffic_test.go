@@ -117,7 +117,7 @@ func (j jobUnderTraffic) test(t *testing.T) {
 }
 
 func TestUntilEmptyUnderTraffic(t *testing.T) {
-	level.Gate(t, "handles minutes of traffic")
+	level.Long(t, "handles minutes of traffic")
 	const brief, long = 31 * time.Second, 140 * time.Second
 	for name, job := range map[string]jobUnderTraffic{
 		"2 a second":              {source: stream{traffic: 1}, deadline: brief},

@@ -18,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/oracle"
 )
@@ -189,6 +190,7 @@ func TestCancelledTransaction(t *testing.T) {
 			for statement := range 3 { // 0 means that the context is never cancelled
 				for late := range 6 { // closing a statement is a call too
 					t.Run(fmt.Sprintf("%s/%s/Statement%d/Late%d", name, pool, statement, late), func(t *testing.T) {
+						level.LongUnless(t, statement > 0 && (name == "InTx" || name == "ByHand"))
 						got := emulate(t, open, statement, late, c.run)
 						if got.committed != (got.err == nil) || got.next != nil || statement == 0 && got.err != nil {
 							t.Errorf("the transaction returned %v, committed = %t, and the next call on the pool returned %v; want a commit exactly on success, and no error in the next call", got.err, got.committed, got.next)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	_ "github.com/outbox-suite/outbox/internal/testing/goclock"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -139,9 +139,7 @@ func TestCatchUpLeavesKeysThatHaveGoneOn(t *testing.T) {
 
 // Whatever a consumer has lost, each key ends with an unbroken run up to its newest step.
 func TestCatchUpNeverLetsAKeyGoBack(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := level.Rand(t)
 	bubble.Test(t, func(t *testing.T) {
 		p, f := newShipper(t), start(t, receive.Config{})
 		for round := range 8 {

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -81,6 +82,7 @@ func TestIdleReceiverListsNothingByType(t *testing.T) {
 }
 
 func TestRunningReceiverFindsARequeue(t *testing.T) {
+	level.Long(t, "waits for the upkeep of a receiver")
 	postpone := func(f *fixture) {
 		r, err := relay.New(f.o, new(outboxtest.Publisher), relay.Config{UntilEmpty: true})
 		f.must(err)

@@ -138,9 +138,9 @@ func TestNoticeGivesTheSpanAndTheCommand(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := start(t, receive.Config{})
 		f.join()
-		time.Sleep(time.Hour)
-		f.noticeLoss(receive.Loss{Topic: "orders", OneTopic: true, Since: time.Now().Add(-30 * time.Minute)})
-		want := []string{"from 2000-01-01T00:29:01Z to ", "outbox catch-up --from PRODUCER --topic orders --since 2000-01-01T00:29:01Z", "outbox verify ", "outbox discard "}
+		time.Sleep(6 * time.Minute)
+		f.noticeLoss(receive.Loss{Topic: "orders", OneTopic: true, Since: time.Now().Add(-3 * time.Minute)})
+		want := []string{"from 2000-01-01T00:02:01Z to ", "outbox catch-up --from PRODUCER --topic orders --since 2000-01-01T00:02:01Z", "outbox verify ", "outbox discard "}
 		f.wantLoss(want...)
 		await.Text(t, f.log.String, want...)
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -134,6 +135,7 @@ func TestMendRecordsWhatItCannotMend(t *testing.T) {
 }
 
 func TestMendWaitsFiveMinutesForALog(t *testing.T) {
+	level.Long(t, "waits for the upkeep of a receiver")
 	for _, away := range []time.Duration{4 * time.Minute, time.Hour} {
 		t.Run(away.String(), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

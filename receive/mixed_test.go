@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -91,6 +92,7 @@ func TestConsumersOutboxIsNotRefused(t *testing.T) {
 }
 
 func TestLaterProducerIsReported(t *testing.T) {
+	level.Long(t, "waits for the upkeep of a receiver")
 	f := start(t, receive.Config{})
 	f.store(step(t, "k", 1))
 	await.True(t, "a loss", func() bool {

@@ -35,6 +35,7 @@ func TestSourceThatCannotAcknowledgeStaysFailed(t *testing.T) {
 		knownAt int           // the number of failures that show the fault
 	}{{50, 0, 1}, {-1, 0, 2}, {50, 20 * time.Second, 2}, {-1, 20 * time.Second, 2}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			level.LongUnless(t, c.knownAt == 1)
 			bubble.Test(t, func(t *testing.T) {
 				f := start(t, receive.Config{})
 				for failures := range level.Size(5, 3) {

@@ -70,7 +70,7 @@ func TestLostCommitsAreReported(t *testing.T) {
 }
 
 func TestLostDirectDeliveriesNameTheirCatchUp(t *testing.T) {
-	level.Gate(t, "commits over two thousand transactions")
+	level.Long(t, "commits over two thousand transactions")
 	bubble.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, o: outboxtest.New(t, outbox.Config{})}
 		r, err := receive.New(f.o, receive.Config{})

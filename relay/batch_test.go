@@ -57,6 +57,7 @@ type unnamed struct{ *steadyHandler }
 func (h unnamed) Classify(topic, _ string) relay.Class { return h.steadyHandler.Classify(topic, "") }
 
 func TestHandlersBacklogIsReadOnce(t *testing.T) {
+	level.Long(t, "counts the cost of a large load")
 	const n = 16000
 	for batch, took := range map[int]time.Duration{1: 5 * time.Millisecond, 32: 80 * time.Millisecond} {
 		listed(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {

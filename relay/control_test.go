@@ -272,13 +272,9 @@ func TestPaceIsReachedAndKept(t *testing.T) {
 }
 
 func TestPaceSlowsNothingElse(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	for _, keys := range []int{0, 1, 100} {
 		t.Run(fmt.Sprint(keys, " keys"), func(t *testing.T) {
-			const why = "shelves twice as many messages as a read can skip"
-			level.Gate(t, why)
-			if keys != 1 {
-				level.Long(t, why)
-			}
 			withControls(t, 1, func(t *testing.T, c *controlled) {
 				c.must(c.op.Pace(t.Context(), outbox.Scope{Topic: "slow"}, 5))
 				c.fill("slow", 2*dialect.MaxExcepted, keys)

@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -170,6 +171,7 @@ func TestInstancesPublishTheirOwnMessages(t *testing.T) {
 	for _, instances := range []int{2, 3, 10} {
 		for _, rate := range []float64{0.3, 3, 10, 30, 100} {
 			t.Run(fmt.Sprintf("instances=%d,rate=%g", instances, rate), func(t *testing.T) {
+				level.LongUnless(t, instances == 3 && rate == 10)
 				deploy(t, deployment{instances: instances}, func(f *deployed) {
 					f.traffic(10, 20*instances)
 					f.wantQuick(rate)
@@ -181,6 +183,7 @@ func TestInstancesPublishTheirOwnMessages(t *testing.T) {
 
 // The lane of a service's only key is never idle for long. Its holder frees it every ten seconds, and then mostly loses it.
 func TestInstancesShareOneKey(t *testing.T) {
+	level.Long(t, "measures the claims and waits of several instances")
 	const runs = 40
 	var waited time.Duration
 	for seed := range uint64(runs) {
@@ -201,6 +204,7 @@ func TestInstancesShareOneKey(t *testing.T) {
 
 // With one key, a few in a hundred messages come while another instance holds their lane.
 func TestMessageInHeldLaneWaitsOnlyForTheRelease(t *testing.T) {
+	level.Long(t, "measures the claims and waits of several instances")
 	deploy(t, deployment{instances: 3, keys: 1}, func(f *deployed) {
 		f.traffic(10, 1000)
 		if _, p99 := f.traffic(10, 1000); p99 > 8*queryTime {
@@ -231,6 +235,7 @@ func TestWhoKeepsEmptiedLanes(t *testing.T) {
 		"heavier traffic, unwoken":    {deployment{instances: 3, unwoken: 90}, 25, 0.3},
 	} {
 		t.Run(name, func(t *testing.T) {
+			level.LongUnless(t, name == "one instance" || name == "consumers")
 			deploy(t, c.deployment, func(f *deployed) {
 				f.traffic(c.rate, max(300, 10*int(c.rate)))
 				f.wantClaims(c.rate, c.claims)
@@ -240,6 +245,7 @@ func TestWhoKeepsEmptiedLanes(t *testing.T) {
 }
 
 func TestKeepingFollowsTrafficAndInstances(t *testing.T) {
+	level.Long(t, "measures the claims and waits of several instances")
 	deploy(t, deployment{instances: 1}, func(f *deployed) {
 		f.traffic(10, 200)
 		f.scaleTo(3)
@@ -259,6 +265,7 @@ func TestKeepingFollowsTrafficAndInstances(t *testing.T) {
 
 // The instances keep their lanes while claims are slow, and then have few claims to learn from.
 func TestInstancesNoticeQuickerClaims(t *testing.T) {
+	level.Long(t, "measures the claims and waits of several instances")
 	deploy(t, deployment{instances: 3, delay: 5 * time.Millisecond}, func(f *deployed) {
 		f.traffic(100, 1000)
 		f.wantClaims(100, 0.1)
@@ -272,6 +279,7 @@ func TestInstancesNoticeQuickerClaims(t *testing.T) {
 
 // No lane is ever idle at this rate, so only a release on trial lets the new instances claim one.
 func TestBusyInstancesSoonNoticeEachOther(t *testing.T) {
+	level.Long(t, "measures the claims and waits of several instances")
 	for seed := range uint64(3) {
 		deploy(t, deployment{instances: 1, seed: seed}, func(f *deployed) {
 			f.traffic(100, 200)
@@ -284,6 +292,7 @@ func TestBusyInstancesSoonNoticeEachOther(t *testing.T) {
 
 // Retries that an open breaker delays are due at every poll, and must not cost a claim each time.
 func TestFailingLaneIsKept(t *testing.T) {
+	level.Long(t, "measures the claims and waits of several instances")
 	deploy(t, deployment{instances: 3}, func(f *deployed) {
 		f.b.answer = failingTopic("down", errAway)
 		f.traffic(10, 100)

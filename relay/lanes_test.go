@@ -430,6 +430,7 @@ func TestDueIsAsked(t *testing.T) {
 
 // Lanes with little traffic share their reads and settles. Losing one lane does not affect the others.
 func TestTrickleSharesRounds(t *testing.T) {
+	level.Long(t, "counts the cost of a large load")
 	bubble.Test(t, func(t *testing.T) {
 		m, e := newMemory(8), &events{}
 		m.Full = true

@@ -33,6 +33,7 @@ func TestSteadyTrafficWaitsOnePoll(t *testing.T) {
 		for _, ordered := range []bool{true, false} {
 			for _, rounds := range []bool{true, false} {
 				t.Run(fmt.Sprintf("rate=%d,lanes=%d,query=%v,ordered=%v,rounds=%v", c.rate, c.lanes, c.query, ordered, rounds), func(t *testing.T) {
+					level.LongUnless(t, ordered && rounds)
 					bubble.Test(t, func(t *testing.T) {
 						m := newMemory(c.lanes)
 						m.Full = rounds

@@ -108,6 +108,7 @@ func TestParkedUnavailableStopNothing(t *testing.T) {
 	} {
 		for _, ordered := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, ordered=%v", c.name, ordered), func(t *testing.T) {
+				level.LongUnless(t, c.restart && c.gap == busy && ordered)
 				inMemory(t, lanes, func(t *testing.T, m *memory, o *outbox.Outbox) {
 					var parked, away atomic.Bool
 					b := &broker{ordered: ordered, answer: func(_ context.Context, msg relay.Message) error {
@@ -217,6 +218,7 @@ func TestBurstOfSickMessages(t *testing.T) {
 
 // A backlog of a slow topic does not hold up a quick one.
 func TestSlowBacklogIsPassed(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	inMemory(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{answer: slowTopic(4 * time.Second)}
 		defer run(t, o, serial{b}, relay.Config{Batch: 100})()
@@ -233,6 +235,7 @@ func TestSlowBacklogIsPassed(t *testing.T) {
 
 // During a topic's outage, each of its messages is parked about once, and other topics are not delayed.
 func TestTopicOutageWritesLittle(t *testing.T) {
+	level.Long(t, "counts the cost of a large load")
 	backlog := level.Size(1000, 300)
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(8)
@@ -250,6 +253,7 @@ func TestTopicOutageWritesLittle(t *testing.T) {
 
 // A destination that takes 20 messages a second gets all of them in the end.
 func TestOverloadedBroker(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	backlog := level.Size(1000, 400)
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m := newMemory(8)

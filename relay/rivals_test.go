@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/operators/control"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/publish/discard"
 	"github.com/outbox-suite/outbox/publish/file"
 	"github.com/outbox-suite/outbox/publish/router"
@@ -181,7 +182,7 @@ func TestSecondRelay(t *testing.T) {
 				withControls(t, 2, func(t *testing.T, c *controlled) {
 					p := pairs(t)[name]
 					a := c.contend(p.first, relay.Config{Owner: "a"})
-					time.Sleep(time.Hour)
+					time.Sleep(time.Duration(level.Load(60, 5)) * time.Minute)
 					c.fill("0", 10, 10)
 					b := c.contend(p.second, relay.Config{Owner: "b", UntilEmpty: untilEmpty})
 					n := 10 + c.trickle(2)

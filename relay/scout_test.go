@@ -58,6 +58,7 @@ func skewed(n, keys int) []outbox.Message {
 
 // Other types pass a backlog, however quick its handler is. So do their retries.
 func TestBacklogDelaysNoOtherType(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	for _, took := range []time.Duration{40 * time.Millisecond, 150 * time.Millisecond, 400 * time.Millisecond} {
 		t.Run(took.String(), func(t *testing.T) {
 			listed(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
@@ -113,6 +114,7 @@ func TestTypePassesHandlersAtTheirConcurrency(t *testing.T) {
 
 // A backlog stays ready unless a message could pass it.
 func TestBacklogIsNotParkedInVain(t *testing.T) {
+	level.Long(t, "counts the cost of a large load")
 	for name, last := range map[string]outbox.Message{
 		"its own type":    {Type: "bulk"},
 		"one of its keys": {Type: "other", Key: typed("bulk", 2000)[1999].Key},
@@ -207,6 +209,7 @@ func TestParkedBacklogDrainsAtFullRate(t *testing.T) {
 // A database that stalls makes all handlers slow, so parking some types would help no other. If a type was
 // quick before, the relay parks a window or two in each lane to learn that.
 func TestStallParksLittleOfMixedBacklog(t *testing.T) {
+	level.Long(t, "counts the cost of a large load")
 	for from, most := range map[time.Duration]int{0: 0, time.Second: 2000} {
 		listed(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.enqueue(t, o, skewed(4000, 1000)...)

@@ -31,6 +31,7 @@ func TestLoneRelayKeepsItsLanes(t *testing.T) {
 
 // A quiet topic is published beside ever new topics that hang.
 func TestQuietTopicBesideManyThatHang(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := hanging(func(key string) bool { return key == "" })
 		defer run(t, o, serial{b}, relay.Config{})()
@@ -78,6 +79,7 @@ func TestRelaysAddUp(t *testing.T) {
 
 // A slow call does not hold up the other keys of its lane, during a burst or after it.
 func TestSlowCallClosesNoLane(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	for _, relays := range []int{1, 2} {
 		listed(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			b, cfg := &broker{}, sixteen
@@ -107,6 +109,7 @@ func TestSickRelayHandsOver(t *testing.T) {
 	for name, a := range map[string]answer{"hangs": hang, "unavailable": always(errAway), "refused": always(errors.New("wrong password"))} {
 		for _, load := range []int{0, level.Size(4000, 2000)} {
 			t.Run(fmt.Sprint(name, " ", load), func(t *testing.T) {
+				level.LongUnless(t, load == 0)
 				listed(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 					sick, well := &broker{answer: func(ctx context.Context, msg relay.Message) error {
 						time.Sleep(300 * time.Millisecond)

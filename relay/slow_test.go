@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -161,6 +162,7 @@ func TestSerialPublisherGetsSingleMessages(t *testing.T) {
 
 // A few keys with many messages each are published concurrently, and their rows are not read over and over.
 func TestFewKeysKeepTheirPace(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	for _, latency := range []time.Duration{time.Millisecond, 8 * time.Millisecond, 50 * time.Millisecond} {
 		bubble.Test(t, func(t *testing.T) {
 			const keys, each = 10, 300
@@ -187,10 +189,8 @@ func TestFewKeysKeepTheirPace(t *testing.T) {
 // Calls and unsettled messages stay within their bounds.
 func TestWindowUnderFaults(t *testing.T) {
 	for round := range 12 {
-		bubble.Test(t, func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Logf("round %d, seed %d", round, seed)
-			windowUnderFaults(t, rand.New(rand.NewPCG(seed, 0)), round%2 == 0, round%3 == 0)
+		t.Run(fmt.Sprint(round), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) { windowUnderFaults(t, level.Rand(t), round%2 == 0, round%3 == 0) })
 		})
 	}
 }

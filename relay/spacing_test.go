@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 // A pause between reads would gather nothing from a producer that awaits each publish, however many messages it commits at once.
 func TestAwaitedPublishesDoNotPause(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	const commits = 2000
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {

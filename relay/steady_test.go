@@ -10,11 +10,13 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 // A consumer with modest traffic takes few operations for each message, whichever instance has stored it.
 func TestSteadyConsumerCostsLittle(t *testing.T) {
+	level.Long(t, "counts the cost of a large load")
 	const n = 1000
 	for name, c := range map[string]struct {
 		instances, receivers int

@@ -99,23 +99,19 @@ func TestQuietTenantsPassImports(t *testing.T) {
 	for name, s := range map[string]struct {
 		lanes, relays, tenants, each, keys int
 		call                               time.Duration
-		usual                              string // the kind that the gate runs
 	}{
-		"one import":                {8, 1, 1, 4000, 4000, 100 * ms, "consumer"},
-		"three imports":             {8, 1, 3, 1500, 750, 100 * ms, "relay"},
-		"two relays":                {8, 2, 3, 1500, 750, 200 * ms, "consumer"},
-		"no keys":                   {2, 1, 2, 2000, 0, 100 * ms, "relay"},
-		"long keys":                 {2, 1, 1, 4000, 100, 100 * ms, "relay"},
-		"one key":                   {1, 1, 1, 12000, 1, 100 * ms, "consumer"},
-		"slow calls":                {2, 1, 3, 1000, 1000, 1000 * ms, "consumer"},
-		"more imports than shelves": {1, 1, 50, 80, 80, 100 * ms, "relay"},
+		"one import":                {8, 1, 1, 4000, 4000, 100 * ms},
+		"three imports":             {8, 1, 3, 1500, 750, 100 * ms},
+		"two relays":                {8, 2, 3, 1500, 750, 200 * ms},
+		"no keys":                   {2, 1, 2, 2000, 0, 100 * ms},
+		"long keys":                 {2, 1, 1, 4000, 100, 100 * ms},
+		"one key":                   {1, 1, 1, 12000, 1, 100 * ms},
+		"slow calls":                {2, 1, 3, 1000, 1000, 1000 * ms},
+		"more imports than shelves": {1, 1, 50, 80, 80, 100 * ms},
 	} {
 		for _, kind := range []string{"consumer", "relay"} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
-				if kind != s.usual {
-					level.Long(t, "measures the pace beside a large import, for a second kind of publisher")
-				}
-				level.Gate(t, "simulates a large import")
+				level.LongUnless(t, name == "no keys" && kind == "relay")
 				withControls(t, s.lanes, func(t *testing.T, c *controlled) {
 					c.importing(s.tenants, s.each, s.keys)
 					shop := shopTaking(s.call)
@@ -172,6 +168,7 @@ func TestTenantsPassBesideOtherTypes(t *testing.T) {
 }
 
 func TestNoisyTenantsTakeTurns(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	for _, call := range []time.Duration{100 * time.Millisecond, time.Second} {
 		withControls(t, 2, func(t *testing.T, c *controlled) {
 			c.importing(1, 3000, 3000)
@@ -188,6 +185,7 @@ func TestNoisyTenantsTakeTurns(t *testing.T) {
 
 // An import ends, takes little longer than without tenants, and is parked once.
 func TestImportCostsLittle(t *testing.T) {
+	level.Long(t, "counts the cost of a large load")
 	lanes := level.Size(4, 2)
 	n := 750 * lanes
 	for _, call := range []time.Duration{20 * time.Millisecond, 500 * time.Millisecond} {
@@ -212,6 +210,7 @@ func TestImportCostsLittle(t *testing.T) {
 
 // Each customer has a topic. One that is slow or down does not stop another's import.
 func TestImportPassesSickTenant(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	for name, sick := range map[string]answer{"slow": shopTaking(5 * time.Second).answer, "down": always(errAway), "hangs": hang} {
 		t.Run(name, func(t *testing.T) {
 			withControls(t, 2, func(t *testing.T, c *controlled) {

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -70,6 +71,7 @@ func meteredBacklog(n int) (all []outbox.Message) {
 }
 
 func TestThrottledRelayUsesItsQuota(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	const seconds = 10
 	const ms = time.Millisecond
 	for name, b := range map[string]*metered{

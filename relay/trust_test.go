@@ -13,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -126,6 +127,7 @@ func TestWokenRelayCostsLittle(t *testing.T) {
 
 // Only the first commit without a wake-up waits for a rare poll. The relay relies on wake-ups again once such commits have ended.
 func TestUnannouncedCommitsStayQuick(t *testing.T) {
+	level.Long(t, "measures the claims and waits of several instances")
 	for _, rounds := range []bool{true, false} {
 		for _, pause := range []time.Duration{0, 2 * time.Second, 9 * time.Minute} {
 			t.Run(fmt.Sprintf("rounds=%v,pause=%v", rounds, pause), func(t *testing.T) {

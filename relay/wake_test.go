@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -219,10 +220,10 @@ func TestWakeUnknownLanes(t *testing.T) {
 
 // Keys stay in order when two relays get every wake-up and publishes are slow or fail.
 func TestNamedLanesKeepOrder(t *testing.T) {
+	seeds := level.Rand(t)
 	for range 8 {
 		bubble.Test(t, func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
+			seed := seeds.Uint64()
 			producer, answers := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
 			m := newMemory(4)
 			m.Full = producer.IntN(2) == 0

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlite"
 )
@@ -21,6 +22,7 @@ func newFixture(tb testing.TB) *storetest.Fixture {
 }
 
 func TestSchema(t *testing.T) {
+	level.Long(t, "migrates, damages and restores many schemas")
 	storetest.Schema{
 		Unmigrated: func(t *testing.T) *storetest.Fixture { return newFixture(t) },
 		Catalog: func(f *storetest.Fixture) []string {

@@ -3,12 +3,12 @@ package ui_test
 import (
 	"html"
 	"html/template"
-	"math/rand/v2"
 	"net/url"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/ui"
 )
@@ -44,9 +44,7 @@ func TestMisleadingNamesHaveMarks(t *testing.T) {
 }
 
 func TestShownNamesReadBack(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := level.Rand(t)
 	parts := []string{"a", " ", "\u00a0", "\n", "\r", "‹", "›", "CR", "U+0041", "U+", "\u200c", "م", "<", "&amp;", "\U000e0041"}
 	for range 5000 {
 		var b strings.Builder

@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/need"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 // importSection returns an engine's section of docs/switch/adopting.md.
@@ -65,7 +65,7 @@ func linesOf(t *testing.T, db *sql.DB, statement string) (lines []string) {
 
 // In a shell without a locale, MySQL's client would replace the characters of a key.
 func TestImportWithMySQLsClient(t *testing.T) {
-	for _, server := range containers.Servers(t, "mariadb") {
+	for _, server := range optin.Servers(t, "mariadb") {
 		if _, err := exec.LookPath("mariadb"); err != nil {
 			need.Missing(t, "dump-tools", "install MariaDB's client")
 		}

@@ -6,9 +6,11 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 func TestSetAsideIsNoFailure(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	for reason, failed := range map[string]bool{frozen.BacklogText: false, frozen.SlowText: false, "away": true, frozen.SetAsidePrefix + ": away": true} {
 		s := cmdtest.Migrated(t)
 		s.OK(`{"id":"`+refusedID+`","topic":"t","type":"t"}`, "enqueue")

@@ -16,11 +16,11 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/prove"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/harness/bench"
 	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/platform"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 )
@@ -37,7 +37,7 @@ func BenchmarkMeasures(b *testing.B) {
 	on("sqlite", "sqlite:"+filepath.Join(b.TempDir(), "o.db"))
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		b.Run(engine, func(b *testing.B) {
-			for _, server := range containers.Servers(b, engine) {
+			for _, server := range optin.Servers(b, engine) {
 				on(server.Version, server.DSN)
 			}
 		})
@@ -136,7 +136,7 @@ func processorRows(t *testing.T, report bench.Report) {
 func TestBenchRowsLocked(t *testing.T) {
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
-			server := containers.Servers(t, engine)[0]
+			server := optin.Servers(t, engine)[0]
 			target := targetOf(t, server.DSN)
 			target.Dialect = routinetest.LeavesNone(t, target.Dialect, target.Open)
 			report, err := bench.Run(t.Context(), target, bench.Options{
@@ -165,7 +165,7 @@ func TestBenchRowsLocked(t *testing.T) {
 func TestBenchSteady(t *testing.T) {
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
-			server := containers.Servers(t, engine)[0]
+			server := optin.Servers(t, engine)[0]
 			target := targetOf(t, server.DSN)
 			report := runSteady(t, target)
 			rows := make(map[string]bench.Row)
@@ -195,6 +195,7 @@ func TestBenchSteady(t *testing.T) {
 
 // The measure subtracts the producers' commits, and adds a note for each figure that the server cannot provide.
 func TestBenchSteadyWithoutServer(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	s := cmdtest.New(t)
 	target := targetOf(t, s.Env["OUTBOX_DSN"])
 	if report := runSteady(t, target); len(report.Rows) > 0 || len(report.Notes) != 3 {

@@ -10,6 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // startRelay starts a relay, and waits for its heartbeat.
@@ -86,6 +87,7 @@ func TestSecondTargetIsRefused(t *testing.T) {
 
 // A relay often starts before its consumer has migrated.
 func TestTargetThatAnswersLate(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	for _, lateStartsFirst := range []bool{false, true} {
 		t.Run(fmt.Sprint("it starts first: ", lateStartsFirst), func(t *testing.T) {
 			t.Parallel()

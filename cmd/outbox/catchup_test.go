@@ -14,6 +14,8 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/platform"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 )
@@ -38,10 +40,7 @@ func optionsOf(s *cmdtest.Shell) string {
 // newBilling returns an empty outbox with the prefix billing.
 func newBilling(t *testing.T) *cmdtest.Shell {
 	t.Helper()
-	s := cmdtest.New(t)
-	s.Env["OUTBOX_PREFIX"] = "billing"
-	s.OK("", "migrate")
-	return s
+	return cmdtest.MigratedAs(t, "billing")
 }
 
 // enqueueStates enqueues a message for each state, such as a2. Its key is the state without the last character.
@@ -168,6 +167,7 @@ func TestCatchUpAfterAPurgeNeverSucceeds(t *testing.T) {
 
 // The printed command works from any folder, however the first one has named the outboxes.
 func TestCatchUpPrintsItsRepair(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	platform.NeedsUnix(t, "a shell runs the commands")
 	folder := filepath.Join(t.TempDir(), awkward+" %41")
 	if err := os.Mkdir(folder, 0o700); err != nil {
@@ -312,7 +312,7 @@ func onEnginesWithUsers(t *testing.T, f func(t *testing.T, engine string, server
 	t.Helper()
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
+			for _, server := range optin.Servers(t, engine) {
 				f(t, engine, server)
 			}
 		})

@@ -12,10 +12,10 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/platform"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -155,10 +155,10 @@ func TestConformanceWarnsOnce(t *testing.T) {
 }
 
 func TestConformanceCutsWithoutAnAddressInAURL(t *testing.T) {
-	level.Gate(t, "runs a scenario on servers")
+	level.Long(t, "runs a scenario on servers")
 	for _, engine := range []string{"postgres", "mysql"} {
 		t.Run(engine, func(t *testing.T) {
-			u := serverURL(t, containers.Servers(t, engine)[0])
+			u := serverURL(t, optin.Servers(t, engine)[0])
 			password, _ := u.User.Password()
 			dsn := fmt.Sprintf("%s:%s@tcp(%s)%s?%s", u.User.Username(), password, u.Host, u.Path, u.RawQuery)
 			if engine == "postgres" {
@@ -175,7 +175,7 @@ func TestConformanceCutsWithoutAnAddressInAURL(t *testing.T) {
 
 func TestConformanceNamesAMissingPrivilege(t *testing.T) {
 	level.Long(t, "creates tables for each privilege")
-	server := containers.Servers(t, "mysql")[0]
+	server := optin.Servers(t, "mysql")[0]
 	for _, privilege := range []string{"UPDATE", "DELETE", "TRIGGER"} {
 		name := "suite_" + storetest.Random()
 		execOn(t, server.DSN, "CREATE DATABASE "+name, "CREATE USER "+name+" IDENTIFIED BY '"+name+"'")

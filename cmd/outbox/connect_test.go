@@ -10,8 +10,8 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/platform"
 )
 
@@ -75,7 +75,7 @@ func TestMySQLDriverForm(t *testing.T) {
 	}
 	for _, engine := range []string{"mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
+			for _, server := range optin.Servers(t, engine) {
 				s, u := onServer(t, server), serverURL(t, server)
 				password, _ := u.User.Password()
 				s.Env["OUTBOX_DSN"] = fmt.Sprintf("%s:%s@tcp(%s)%s?%s", u.User.Username(), password, u.Host, u.Path, u.RawQuery)
@@ -86,7 +86,7 @@ func TestMySQLDriverForm(t *testing.T) {
 }
 
 func TestRefusedLoginNamesTheCause(t *testing.T) {
-	for _, server := range containers.Servers(t, "postgres") {
+	for _, server := range optin.Servers(t, "postgres") {
 		u := serverURL(t, server)
 		u.User, u.RawQuery = url.UserPassword("nobody", marker), "sslmode=prefer"
 		s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": u.String()})
@@ -97,7 +97,7 @@ func TestRefusedLoginNamesTheCause(t *testing.T) {
 }
 
 func TestPoolFitsTheWork(t *testing.T) {
-	for _, server := range containers.Servers(t, "postgres") {
+	for _, server := range optin.Servers(t, "postgres") {
 		s := onServer(t, server)
 		for workers, want := range map[string]string{"2": "20", "32": "76"} {
 			base, _, stop := serving(t, s, "--http", "127.0.0.1:0", "--workers", workers)

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/standin/tds"
 )
 
@@ -52,7 +52,7 @@ func servicesDSNs(dsn string) []string {
 func TestServicesDSN(t *testing.T) {
 	everyDatabase(t, func(t *testing.T, _ string, s *cmdtest.Shell, _ *sql.DB) { takesServicesDSNs(t, s.Env["OUTBOX_DSN"]) })
 	t.Run("sqlserver-standin", func(t *testing.T) {
-		server, err := tds.Start(t.Context(), containers.Servers(t, "postgres")[0].DSN)
+		server, err := tds.Start(t.Context(), optin.Servers(t, "postgres")[0].DSN)
 		if err != nil {
 			t.Fatal(err)
 		}

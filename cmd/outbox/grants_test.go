@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 var enginesWithGrants = []string{"postgres", "mysql", "sqlserver", "oracle"}
@@ -120,7 +120,7 @@ const oddLogin = " o'n$$%s`;{lane}"
 func TestGrantsToLogins(t *testing.T) {
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
+			for _, server := range optin.Servers(t, engine) {
 				checkGrantsToLogins(onServer(t, server), engine)
 			}
 		})
@@ -153,7 +153,7 @@ func checkGrantsToLogins(owner *cmdtest.Shell, engine string) {
 
 // TestCitusGrantsToLogin runs the block for Citus on PostgreSQL, by making its condition true.
 func TestCitusGrantsToLogin(t *testing.T) {
-	for _, server := range containers.Servers(t, "postgres") {
+	for _, server := range optin.Servers(t, "postgres") {
 		owner := onServer(t, server)
 		s, role := newLogin(owner, "postgres", oddLogin)
 		applyScript(owner, strings.Replace(owner.OK("", "schema", "--grants", "--role", role), "pg_dist_partition", "pg_class", 1))
@@ -165,7 +165,7 @@ func TestCitusGrantsToLogin(t *testing.T) {
 
 // TestGrantsCreateNoUser goes on after errors, as an interactive client does.
 func TestGrantsCreateNoUser(t *testing.T) {
-	for _, server := range containers.Servers(t, "mariadb") {
+	for _, server := range optin.Servers(t, "mariadb") {
 		owner := onServer(t, server)
 		name := owner.Env["OUTBOX_PREFIX"]
 		db := openDB(t, server.DSN)

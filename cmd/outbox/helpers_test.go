@@ -40,7 +40,7 @@ func everyDatabase(t *testing.T, test func(t *testing.T, engine string, s *cmdte
 	})
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
+			for _, server := range optin.Servers(t, engine) {
 				t.Run(server.Version, func(t *testing.T) {
 					name := "shop_" + strings.ToLower(rand.Text()[:10])
 					execOn(t, server.DSN, "CREATE DATABASE "+name)
@@ -73,7 +73,7 @@ func onEveryEngine(t *testing.T, f func(t *testing.T, s *cmdtest.Shell)) {
 	t.Run("sqlite", func(t *testing.T) { f(t, cmdtest.Migrated(t)) })
 	for _, engine := range []string{"postgres", "mysql", "mariadb", "sqlserver", "oracle"} {
 		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
+			for _, server := range optin.Servers(t, engine) {
 				t.Run(server.Version, func(t *testing.T) { f(t, onServer(t, server)) })
 			}
 		})

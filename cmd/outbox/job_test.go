@@ -14,9 +14,10 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 // shellOver returns a shell whose OUTBOX_CONFIG names a shop file with the given lines under the key outboxes.
@@ -133,7 +134,7 @@ func TestManyOutboxesOnSilentServer(t *testing.T) {
 }
 
 func TestManyOutboxesByPattern(t *testing.T) {
-	dsn, name := containers.Servers(t, "postgres")[0].DSN, "t"+strings.ToLower(rand.Text()[:10])
+	dsn, name := optin.Servers(t, "postgres")[0].DSN, "t"+strings.ToLower(rand.Text()[:10])
 	for _, schema := range []string{name + "_1", name + "_2"} {
 		one := cmdtest.With(t, map[string]string{"OUTBOX_DSN": dsn, "OUTBOX_SCHEMA": schema})
 		execSQL(one, "CREATE SCHEMA "+schema)
@@ -163,6 +164,7 @@ func TestManyOutboxesByPattern(t *testing.T) {
 }
 
 func TestMovedOutboxAmongMany(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	s, b := threeOutboxes(t)
 	c := cmdtest.With(t, map[string]string{"OUTBOX_DSN": s.Env["C"]})
 	c.OK("", "move", "--to", "sqlite:"+filepath.Join(t.TempDir(), "new.db"))

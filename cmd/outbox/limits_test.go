@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 func TestRelayOnOneConnection(t *testing.T) {
@@ -18,7 +18,7 @@ func TestRelayOnOneConnection(t *testing.T) {
 }
 
 func TestConnectionsCountListenAndTail(t *testing.T) {
-	for _, server := range containers.Servers(t, "postgres") {
+	for _, server := range optin.Servers(t, "postgres") {
 		s := onServer(t, server)
 		s.Says(cli.ExitUsage, "relay --publish discard: --connections 1 --listen", "needs 2", "--listen")
 		s.Says(cli.ExitUsage, "relay --publish discard: --connections 2 --listen --tail", "needs 3", "--tail")

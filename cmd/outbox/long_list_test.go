@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/platform"
 )
 
@@ -67,6 +68,7 @@ func liveHeap() int64 {
 }
 
 func TestListsHoldFewPayloads(t *testing.T) {
+	level.Long(t, "measures the memory of long lists")
 	const n, payloadBytes = 100, 100 << 10
 	s, shop := withLongLists(t, n, payloadBytes)
 	lines := []string{"find --state published --limit 0 --payload", "find --state published --limit 0 --payload --json --config " + shop}
@@ -91,6 +93,7 @@ func TestLongLists(t *testing.T) {
 	s, shop := withLongLists(t, n, 2000)
 
 	t.Run("are printed like short ones", func(t *testing.T) {
+		level.Long(t, "prints each long list twice")
 		s := cmdtest.With(t, s.Env)
 		for line, times := range longLists {
 			for _, where := range [][]string{nil, {"--config", shop}} {

@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/platform"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/receive"
@@ -25,6 +26,7 @@ func TestNoticesCommandsRecover(t *testing.T) {
 	const topic = `it's "$HOME"`
 	for _, mode := range []string{"OUTBOX_DSN", "--dsn", "--config"} {
 		t.Run(mode, func(t *testing.T) {
+			level.LongUnless(t, mode == "--dsn")
 			g := &gap{t: t, producer: cmdtest.Migrated(t), consumer: newBilling(t)}
 			dsn := g.consumer.Env["OUTBOX_DSN"]
 			g.send(g.consumer, topic, "a1")

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 // reportsProblem checks that status and health name a problem and that no relay starts.
@@ -23,7 +23,7 @@ func reportsProblem(s *cmdtest.Shell, text string) {
 }
 
 func TestRowSecurityIsReported(t *testing.T) {
-	for _, server := range containers.Servers(t, "postgres") {
+	for _, server := range optin.Servers(t, "postgres") {
 		owner := onServer(t, server)
 		name := owner.Env["OUTBOX_PREFIX"]
 		execSQL(owner, "CREATE ROLE "+name+" LOGIN PASSWORD '"+marker+"'")
@@ -52,7 +52,7 @@ func TestRowSecurityIsReported(t *testing.T) {
 }
 
 func TestMigrateRaisesCounters(t *testing.T) {
-	for _, server := range containers.Servers(t, "postgres") {
+	for _, server := range optin.Servers(t, "postgres") {
 		s := onServer(t, server)
 		s.OK(strings.Repeat(`{"topic":"t","key":"42","type":"old"}`+"\n", 3), "enqueue")
 		execSQL(s, "SELECT setval(pg_get_serial_sequence('"+s.Env["OUTBOX_PREFIX"]+"', 'seq'), 1, false)")

@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // sendTo publishes the shell's messages to a receiver of webhooks.
@@ -146,6 +147,7 @@ func TestRelayToLocalhost(t *testing.T) {
 }
 
 func TestShopReceives(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	t.Parallel()
 	s, dir, producer := cmdtest.With(t, map[string]string{"OUTBOX_WEBHOOK_SECRETS": webhookSecret}), t.TempDir(), cmdtest.Migrated(t)
 	hook := "http://127.0.0.1:" + strconv.Itoa(freeport.For(t))

@@ -33,7 +33,7 @@ func TestJQRecipes(t *testing.T) {
 	if len(recipes) < 8 {
 		t.Fatalf("found %d programs, want at least 8", len(recipes))
 	}
-	for name, m := range hintModes(t, s.Env["OUTBOX_DSN"], filepath.Join(t.TempDir(), "shop.yaml")) {
+	for name, m := range usualModes(hintModes(t, s.Env["OUTBOX_DSN"], filepath.Join(t.TempDir(), "shop.yaml"))) {
 		run := func(stdin, line string) string { return m.OK(stdin, slices.Concat(strings.Fields(line), m.flags)...) }
 		for _, recipe := range recipes {
 			program, export := strings.Trim(recipe[1], "'"), "parked --json --payload"

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 // resumeAt matches the resume position in a replay's output.
@@ -102,7 +102,7 @@ func TestPartitionsRefused(t *testing.T) {
 func TestPartitions(t *testing.T) {
 	for _, e := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(e, func(t *testing.T) {
-			s := onServer(t, containers.Servers(t, e)[0])
+			s := onServer(t, optin.Servers(t, e)[0])
 			s.EnqueueKeys("orders", 2, "a")
 			s.Deliver()
 			shows(t, s.OK("", "migrate", "--partition-done", "day"), "up to date already; done is in partitions now, one a day")

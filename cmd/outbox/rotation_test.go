@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 // rotating is a database user whose password is in a file.
@@ -180,7 +181,7 @@ func commitOne(ctx context.Context, box *outbox.Outbox, key string) (string, err
 func TestRotationUnderLoad(t *testing.T) {
 	for _, name := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(name, func(t *testing.T) {
-			for _, server := range containers.Servers(t, name) {
+			for _, server := range optin.Servers(t, name) {
 				t.Run(server.Version, func(t *testing.T) { rotateUnderLoad(t, server, false) })
 				t.Run(server.Version+" shop", func(t *testing.T) { rotateUnderLoad(t, server, true) })
 			}
@@ -245,7 +246,7 @@ func rotateUnderLoad(t *testing.T, server *containers.Server, shop bool) {
 
 // TestTailAfterRotation ends only the replication connection, so the pool keeps the old password.
 func TestTailAfterRotation(t *testing.T) {
-	server := containers.Servers(t, "postgres")[0]
+	server := optin.Servers(t, "postgres")[0]
 	s := onServer(t, server)
 	r := newRotating(t, server, s.Env["OUTBOX_PREFIX"])
 	s.Env["OUTBOX_TAIL_DSN"] = r.dsn

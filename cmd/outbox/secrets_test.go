@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 // marker is a string that every secret in these tests contains.
@@ -109,7 +109,7 @@ func TestNoSecretIsShown(t *testing.T) {
 		"mariadb":  "USER outbox_marked IDENTIFIED BY '" + marker + "'",
 	} {
 		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
+			for _, server := range optin.Servers(t, engine) {
 				kind, _, _ := strings.Cut(user, " ")
 				execOn(t, server.DSN, "DROP "+kind+" IF EXISTS outbox_marked")
 				execOn(t, server.DSN, "CREATE "+user)

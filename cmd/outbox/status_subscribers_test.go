@@ -9,8 +9,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 )
 
@@ -97,7 +97,7 @@ func TestStatusWarnsIfNobodySubscribes(t *testing.T) {
 
 // Whatever a subscriber's name, it reaches no terminal as it is, and the suggested command removes that subscriber.
 func TestSuggestedRemovalRuns(t *testing.T) {
-	for name, m := range awkwardModes(t) {
+	for name, m := range usualModes(awkwardModes(t)) {
 		in := &incident{t: t}
 		in.with(func(box *outbox.Outbox) {
 			_, err := box.Migrate(t.Context())
@@ -125,7 +125,7 @@ func TestSuggestedRemovalRuns(t *testing.T) {
 func TestHealthWithoutTheSubscribersGrant(t *testing.T) {
 	for _, engine := range []string{"postgres", "mysql"} {
 		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
+			for _, server := range optin.Servers(t, engine) {
 				owner := onServer(t, server)
 				s, role := newLogin(owner, engine, "")
 				role = strings.TrimSuffix(role, "@%")

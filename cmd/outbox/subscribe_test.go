@@ -11,6 +11,8 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 func TestReceiveFromAnOutbox(t *testing.T) {
@@ -33,6 +35,7 @@ func TestReceiveFromAnOutbox(t *testing.T) {
 }
 
 func TestSubscriberStartsAtATime(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	t.Parallel()
 	producer, billing := newProducer(t), newBilling(t)
 	announce(producer, "orders", 2, "old")
@@ -66,6 +69,7 @@ func TestSubscriberWaitsForItsProducer(t *testing.T) {
 }
 
 func TestSubscriberOutlastsAProducerThatIsDown(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	t.Parallel()
 	address := hangsUp(t)
 	host, port, _ := strings.Cut(address, ":")
@@ -95,7 +99,7 @@ func TestSubscriberOutlastsAProducerThatIsDown(t *testing.T) {
 
 func TestSubscriberRereadsItsPassword(t *testing.T) {
 	for _, engine := range []string{"postgres", "mysql"} {
-		for _, server := range containers.Servers(t, engine) {
+		for _, server := range optin.Servers(t, engine) {
 			producer, billing := onServer(t, server), newBilling(t)
 			producer.OK("", "subscribers", "--enable")
 			announce(producer, "orders", 2, "a")
@@ -125,6 +129,7 @@ func TestSubscriberRefusesItsOwnOutbox(t *testing.T) {
 
 // Equal table names in two databases are no reason to refuse.
 func TestSubscriberWithItsProducersPrefix(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	t.Parallel()
 	producer, consumer := newProducer(t), cmdtest.Migrated(t)
 	announce(producer, "orders", 2, "a")
@@ -176,6 +181,7 @@ func TestSubscriptionMistakes(t *testing.T) {
 }
 
 func TestShopSubscribes(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	t.Parallel()
 	s, dir := cmdtest.With(t, nil), t.TempDir()
 	const head = `

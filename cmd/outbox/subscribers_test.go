@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // subscriberList is the JSON of outbox subscribers.
@@ -112,6 +113,7 @@ func TestSubscribersMistakes(t *testing.T) {
 }
 
 func TestPurgeWaitsUntilASubscriberIsRemoved(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	t.Parallel()
 	onEveryEngine(t, checkPurgeWaits)
 }
@@ -159,6 +161,7 @@ func TestPurgePassesASubscriberBeyondTheMaxLag(t *testing.T) {
 }
 
 func TestMoveTakesSubscribersAlong(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	t.Parallel()
 	old, billing := newProducer(t), newBilling(t)
 	announce(old, "orders", 2, "a")

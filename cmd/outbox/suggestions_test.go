@@ -22,10 +22,11 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/platform"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/receive"
@@ -66,6 +67,14 @@ func hintModes(t *testing.T, dsn, file string) map[string]*hintMode {
 		"OUTBOX_CONFIG": mode(map[string]string{"OUTBOX_CONFIG": file}, []string{"--outbox", "a"}, nil, "outboxes/a/"),
 		"--config":      mode(map[string]string{}, []string{"--config", file, "--outbox", "a"}, []string{"--config", file}, "outboxes/a/"),
 	}
+}
+
+// usualModes returns the two modes with flags, which a suggestion must repeat. The long run has all.
+func usualModes(modes map[string]*hintMode) map[string]*hintMode {
+	if level.IsLong() {
+		return modes
+	}
+	return map[string]*hintMode{"--dsn": modes["--dsn"], "--config": modes["--config"]}
 }
 
 // awkwardModes changes to a folder with an awkward name, and returns modes with paths relative to it.
@@ -309,7 +318,7 @@ func TestSuggestedCommandsRun(t *testing.T) {
 	}
 
 	ran := make(map[string]bool) // by the command's name
-	for mode, m := range modes {
+	for mode, m := range usualModes(modes) {
 		todo := make(map[string]effect)
 		note := func(source string, found []string, want effects) {
 			missing := maps.Clone(want)
@@ -439,7 +448,7 @@ func TestSuggestedMigrationRuns(t *testing.T) {
 // A tenant's commands reach its schema. One that lacks the DSN does not look runnable.
 func TestSuggestionsForTenants(t *testing.T) {
 	platform.NeedsUnix(t, "a shell runs the commands")
-	for _, server := range containers.Servers(t, "postgres") {
+	for _, server := range optin.Servers(t, "postgres") {
 		schema := "hints_" + strings.ToLower(rand.Text()[:10])
 		execOn(t, server.DSN, "CREATE SCHEMA "+schema)
 		t.Cleanup(func() { execOn(t, server.DSN, "DROP SCHEMA "+schema+" CASCADE") })

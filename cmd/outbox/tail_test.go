@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 // TestRelayTail kills a relay that polls hourly and stops the next one gracefully. Neither relay
 // leaves its replication slot behind.
 func TestRelayTail(t *testing.T) {
-	server := containers.Servers(t, "postgres")[0]
+	server := optin.Servers(t, "postgres")[0]
 	s := onServer(t, server)
 	db := openDB(t, server.DSN)
 	t.Cleanup(func() { execOn(t, server.DSN, "DROP PUBLICATION "+s.Env["OUTBOX_PREFIX"]+"_tail") })
@@ -84,7 +84,7 @@ func TestRelayTailMistakes(t *testing.T) {
 		s.Fails(cli.ExitUsage, "", []string{"config", "check", "--config", path}, want)
 	}
 
-	server := containers.Servers(t, "postgres")[0]
+	server := optin.Servers(t, "postgres")[0]
 	s = onServer(t, server)
 	s.Env["OUTBOX_TAIL_DSN"] = "postgres://app:secret@localhost:nowhere/"
 	text := s.Fails(cli.ExitUsage, "", []string{"relay", "--tail", "--publish", "discard:", "--until-empty"}, "OUTBOX_TAIL_DSN: dsn cannot be parsed")

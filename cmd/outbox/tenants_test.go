@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // shelveImport runs a relay until it has shelved an import of 100 keys with two messages each. The first key's call never ends.
@@ -43,6 +44,7 @@ func TestShopFileNamesTenants(t *testing.T) {
 }
 
 func TestOperatorSeesNoisyTenant(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	s, r := shelveImport(t, func(url string) []string {
 		return strings.Fields("relay --tenant header:tenant --workers 1 --publish-concurrency 1 --publish-timeout 1h --grace 1ms --publish " + url)
 	})

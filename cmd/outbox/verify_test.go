@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/platform"
 )
 
@@ -95,6 +96,7 @@ func TestVerifyFiltersAndVerdicts(t *testing.T) {
 }
 
 func TestAMistypedTopicProvesNothing(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	t.Parallel()
 	g := newGap(t, cmdtest.Migrated(t), newBilling(t), "orders")
 	for _, command := range []string{"verify", "catch-up"} {
@@ -124,6 +126,7 @@ func TestAMistypedTopicProvesNothing(t *testing.T) {
 
 // The list is longer than a block, so it is printed before the counts are known.
 func TestVerifyListsMany(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	t.Parallel()
 	g := newGap(t, cmdtest.Migrated(t), newBilling(t), "orders")
 	g.handles("a1 a3 b1")

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
@@ -48,7 +47,7 @@ func file(t *testing.T) string { return filepath.Join(t.TempDir(), "service.db")
 
 // create makes a database that lives as long as the test, and returns its DSN.
 func create(t *testing.T, engine, dropOptions string) string {
-	dsn, name := containers.Servers(t, engine)[0].DSN, "subscribers_"+strings.ToLower(rand.Text())
+	dsn, name := optin.Servers(t, engine)[0].DSN, "subscribers_"+strings.ToLower(rand.Text())
 	admin := open(dsn)
 	t.Cleanup(func() { _ = admin.Close() })
 	if _, err := admin.ExecContext(t.Context(), "CREATE DATABASE "+name); err != nil {

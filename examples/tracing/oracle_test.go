@@ -16,8 +16,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/standin/ora"
 	"github.com/outbox-suite/outbox/oracle"
 	"github.com/outbox-suite/outbox/relay"
@@ -32,7 +32,7 @@ func must(t *testing.T, err error) {
 
 // TestOracleStandIn traces the connector from oracle.NewConnector, and plain go-ora.
 func TestOracleStandIn(t *testing.T) {
-	server, err := ora.Start(t.Context(), containers.Servers(t, "postgres")[0].DSN)
+	server, err := ora.Start(t.Context(), optin.Servers(t, "postgres")[0].DSN)
 	must(t, err)
 	t.Cleanup(func() { must(t, server.Close(context.WithoutCancel(t.Context()))) })
 

@@ -24,11 +24,11 @@ import (
 	"gopkg.in/DataDog/dd-trace-go.v1/ddtrace/mocktracer"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
@@ -66,7 +66,7 @@ func onPools(t *testing.T, test func(s *service, pool string), names ...string) 
 	t.Helper()
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
-			s := &service{Fixture: pgtest.New(t, containers.Servers(t, "postgres")[0].DSN), t: t, spans: tracetest.NewSpanRecorder(), datadog: mocktracer.Start()}
+			s := &service{Fixture: pgtest.New(t, optin.Servers(t, "postgres")[0].DSN), t: t, spans: tracetest.NewSpanRecorder(), datadog: mocktracer.Start()}
 			t.Cleanup(s.datadog.Stop)
 			otel.SetTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(s.spans)))
 			otel.SetTextMapPropagator(propagation.NewCompositeTextMapPropagator(propagation.TraceContext{}, propagation.Baggage{}))

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
@@ -44,7 +43,7 @@ func onEngines(t *testing.T, cfg outbox.Config, test func(*testing.T, *shop)) {
 
 // create makes a database that lives as long as the test, and returns its DSN.
 func create(t *testing.T, engine string, open func(string) (*sql.DB, error), dropOptions string) string {
-	dsn, name := containers.Servers(t, engine)[0].DSN, "txcontext_"+strings.ToLower(rand.Text())
+	dsn, name := optin.Servers(t, engine)[0].DSN, "txcontext_"+strings.ToLower(rand.Text())
 	admin, err := open(dsn)
 	check(t, err)
 	t.Cleanup(func() { _ = admin.Close() })

@@ -10,14 +10,14 @@ import (
 	"github.com/ThreeDotsLabs/watermill/components/forwarder"
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/test/internal/dbtest"
 )
 
 // The guide's query counts the messages that a forwarder has yet to publish.
 func TestForwarderBacklog(t *testing.T) {
-	db := dbtest.New(t, "postgres", containers.Servers(t, "postgres")[0].DSN)
+	db := dbtest.New(t, "postgres", optin.Servers(t, "postgres")[0].DSN)
 	guide, err := os.ReadFile("../../docs/switch/watermill.md")
 	check(t, err)
 	query := regexp.MustCompile("(?s)```sql(.*?)```").FindStringSubmatch(string(guide))[1]

@@ -157,7 +157,7 @@ func TestQuietCustomersPassTheOthers(t *testing.T) {
 }
 
 func TestDepartedCustomerLeavesNothing(t *testing.T) {
-	level.Gate(t, "waits for retries by the database's clock")
+	level.Long(t, "waits for retries by the database's clock")
 	for _, status := range []int{410, 404, 429, 500, 503} {
 		t.Run(http.StatusText(status), func(t *testing.T) {
 			t.Parallel()

@@ -13,7 +13,6 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
@@ -49,7 +48,7 @@ func dsnOf(tb testing.TB, engine string) string {
 	if engine == "sqlite" {
 		return filepath.Join(tb.TempDir(), "outbox.db")
 	}
-	return containers.Servers(tb, engine)[0].DSN
+	return optin.Servers(tb, engine)[0].DSN
 }
 
 func must(tb testing.TB, err error) {

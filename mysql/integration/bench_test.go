@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 )
 
@@ -14,7 +14,7 @@ import (
 func benchEach(b *testing.B, n int, bench func(b *testing.B, f *fixture)) {
 	b.Helper()
 	for _, engine := range []string{"mysql", "mariadb"} {
-		for _, server := range containers.Servers(b, engine) {
+		for _, server := range optin.Servers(b, engine) {
 			b.Run(engine+"="+server.Version, func(b *testing.B) {
 				f := unmigrated(b, server.DSN)
 				f.Tables.Lanes = n

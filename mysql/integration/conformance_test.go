@@ -10,13 +10,19 @@ import (
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/costtest"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/gate"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/movetest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/mysql"
 )
 
 func TestConformance(t *testing.T) {
+	level.Gate(t, "runs the conformance suite")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		if server.Engine == "mysql" {
+			level.LongScenarios(t, "tests one feature, and the gate runs it on MariaDB", gate.Features...)
+		}
 		enginetest.Conformance(t, target(t, server.DSN, server))
 	})
 }
@@ -34,7 +40,7 @@ func TestWasteIsFound(t *testing.T) {
 func newest(t *testing.T, engine string, test func(t *testing.T, server *containers.Server)) {
 	t.Helper()
 	t.Run(engine, func(t *testing.T) {
-		servers := containers.Servers(t, engine)
+		servers := optin.Servers(t, engine)
 		server := servers[len(servers)-1]
 		t.Run(server.Version, func(t *testing.T) { test(t, server) })
 	})
@@ -109,7 +115,7 @@ func zones(t *testing.T, dsn string) []string {
 
 // TestMove adds this engine's other versions, roles and odd sessions to the tests of package move.
 func TestMove(t *testing.T) {
-	level.Gate(t, "moves whole outboxes")
+	level.Long(t, "moves whole outboxes")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		dsn := with(server.DSN, "parseTime", "true", "interpolateParams", "false", "time_zone", "'+05:30'",
 			"autocommit", "0", isolation(server), "'SERIALIZABLE'", "charset", "latin1")

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // TestClassify provokes each kind of error on a server.
 func TestClassify(t *testing.T) {
+	level.Gate(t, "every retry depends on it")
 	runs, locked, killed := storetest.Runs, storetest.Locked, storetest.Killed
 	const session = `SELECT CONNECTION_ID()`
 	onEach(t, func(_ *testing.T, f *fixture) {

@@ -8,10 +8,12 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func TestHorizon(t *testing.T) {
+	level.Gate(t, "a wrong read would hide messages")
 	onEach(t, func(t *testing.T, f *fixture) {
 		horizon := func(floor int64) dialect.Horizon { return enginetest.Horizon(&f.Fixture, enginetest.Floors(floor)) }
 		above := func(floor int64) []int { return enginetest.LanesAbove(&f.Fixture, floor) }

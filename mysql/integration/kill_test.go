@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -69,6 +70,7 @@ func (f *fixture) lockTables() io.Closer {
 const awaitsTable = `state LIKE '%metadata lock'`
 
 func TestAbandonedSessionsEnd(t *testing.T) {
+	level.Gate(t, "tests kills")
 	onEach(t, func(t *testing.T, f *fixture) {
 		user, dsn := f.writer("")
 		db := f.Open(dsn)
@@ -105,6 +107,7 @@ func TestAbandonedSessionsEnd(t *testing.T) {
 }
 
 func TestAbandonedSessionEndsOnAFullServer(t *testing.T) {
+	level.Gate(t, "tests kills")
 	onEach(t, func(t *testing.T, f *fixture) {
 		user, dsn := f.writer("WITH MAX_USER_CONNECTIONS 2")
 		db := f.Open(dsn)
@@ -122,6 +125,7 @@ func TestAbandonedSessionEndsOnAFullServer(t *testing.T) {
 
 // A proxy resets a session before it gives it to another client. The session keeps its id, and loses its locks.
 func TestSessionOfAnotherClientStays(t *testing.T) {
+	level.Gate(t, "tests kills")
 	onEach(t, func(t *testing.T, f *fixture) {
 		const update = `UPDATE {lane} SET epoch = 77`
 		user, dsn := f.writer("")
@@ -143,6 +147,7 @@ func TestSessionOfAnotherClientStays(t *testing.T) {
 }
 
 func TestNothingIsLeftInASession(t *testing.T) {
+	level.Gate(t, "tests kills")
 	const state = `SELECT CONCAT_WS(' ', CONNECTION_ID(), 'locks:', RELEASE_ALL_LOCKS(), @outbox_move, @outbox_sql_mode, @outbox_collation,
 		@@sql_mode, @@collation_connection, @@lock_wait_timeout, @@innodb_lock_wait_timeout, @@wait_timeout, @@time_zone)`
 	onEachEmpty(t, func(t *testing.T, f *fixture) {
@@ -171,6 +176,7 @@ func TestNothingIsLeftInASession(t *testing.T) {
 }
 
 func TestKillAbandonedOption(t *testing.T) {
+	level.Gate(t, "tests kills")
 	onEachEmpty(t, func(t *testing.T, f *fixture) {
 		for value, want := range map[string]int{"true": 1, "false": 0} {
 			var locks int

@@ -6,10 +6,12 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // TestClaim races claims at every isolation level.
 func TestClaim(t *testing.T) {
+	level.Gate(t, "tests leases")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		for _, level := range []string{"READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"} {
 			t.Run(level, func(t *testing.T) {
@@ -24,6 +26,7 @@ func TestClaim(t *testing.T) {
 // TestSettleLeavesALongerLease checks that Settle does not shorten a lease that a later
 // renewal has already extended.
 func TestSettleLeavesALongerLease(t *testing.T) {
+	level.Gate(t, "tests leases")
 	onEach(t, func(t *testing.T, f *fixture) {
 		lease := f.Claim(1, "me")
 		for minutes, want := range map[int]int{30: 60, 90: 90, 150: 60} { // the current lease is shorter than the renewal, longer, or far too long
@@ -37,6 +40,7 @@ func TestSettleLeavesALongerLease(t *testing.T) {
 // TestSettleInTheSameMicrosecond renews a lease to its current value, which the server does
 // not count as a change.
 func TestSettleInTheSameMicrosecond(t *testing.T) {
+	level.Gate(t, "tests leases")
 	onEach(t, func(t *testing.T, f *fixture) {
 		lease := f.Claim(1, "me")
 		for _, found := range []string{"true", "false"} {
@@ -60,6 +64,7 @@ func TestSettleInTheSameMicrosecond(t *testing.T) {
 // TestClaimPurgeAfterWaiting lets another relay claim the purge while ClaimPurge waits for the lock. ClaimPurge must
 // not mistake that claim's time for a sign that the clock was set back.
 func TestClaimPurgeAfterWaiting(t *testing.T) {
+	level.Gate(t, "tests leases")
 	onEach(t, func(t *testing.T, f *fixture) {
 		first := f.Begin()
 		f.OK(first.QueryRowContext(t.Context(), f.SQL(`SELECT one FROM {meta} FOR UPDATE`)).Scan(new(int)))

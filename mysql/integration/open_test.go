@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
@@ -70,6 +71,7 @@ func TestTableWaitFollowsTheReadTimeout(t *testing.T) {
 
 // TestSilentSessionIsEnded locks a row from a session that then goes silent.
 func TestSilentSessionIsEnded(t *testing.T) {
+	level.Gate(t, "tests kills")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		f := unmigrated(t, server.DSN)
 		f.Migrate()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -84,6 +85,7 @@ func (f *fixture) reads(db *sql.DB) map[string]func() ([]dialect.Row, error) {
 // TestFailedDirtyRead checks that a session is not reused after its transaction failed to
 // begin. READ UNCOMMITTED could still apply to its next statement.
 func TestFailedDirtyRead(t *testing.T) {
+	level.Gate(t, "a wrong read would hide messages")
 	onEach(t, func(t *testing.T, f *fixture) {
 		db := f.Single()
 		id := func() (n int64) {
@@ -102,6 +104,7 @@ func TestFailedDirtyRead(t *testing.T) {
 
 // TestFloorOfAnotherServer checks that a floor applies only on the server where it was computed.
 func TestFloorOfAnotherServer(t *testing.T) {
+	level.Gate(t, "a wrong read would hide messages")
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Insert(storetest.Message("below", ""), storetest.Message("above", ""))
 		h, err := f.Store.(dialect.Sweeper).Horizon(t.Context(), f.DB, dialect.Floors{})
@@ -120,6 +123,7 @@ func TestFloorOfAnotherServer(t *testing.T) {
 // TestOutdatedPoll checks that a stale poll is repeated in a transaction. Without a transaction, it may have reached a
 // replica that has not seen the claim.
 func TestOutdatedPoll(t *testing.T) {
+	level.Gate(t, "a wrong read would hide messages")
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.InsertRun(storetest.Key(0), 1)
 		db := f.Single()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
@@ -21,6 +22,7 @@ func (f *fixture) round(r dialect.Round) []dialect.Row {
 // TestRoundWindow checks the range that ReadRound scans. Skipped rows must widen it, and other lanes' rows count
 // against it.
 func TestRoundWindow(t *testing.T) {
+	level.Gate(t, "a wrong read would hide messages")
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.fill(1, 1500)
 		r := dialect.Round{Lanes: []int{0, 1}, Rows: 9, Bytes: 1 << 20}

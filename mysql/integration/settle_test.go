@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/mysql"
 )
@@ -63,6 +64,7 @@ func (b batch) left(topics string, done int) {
 }
 
 func TestSettleRange(t *testing.T) {
+	level.Gate(t, "tests settles")
 	tests := map[string]func(b batch){
 		"Whole": func(b batch) {
 			slices.Reverse(b.rows)
@@ -144,6 +146,7 @@ func TestSettleRange(t *testing.T) {
 
 // TestSettleRefused adds user constraints that each refuse one message.
 func TestSettleRefused(t *testing.T) {
+	level.Gate(t, "tests settles")
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Is("warnings", f.Inspect().Warnings, "[]")
 		f.Insert(storetest.Message("referenced", ""), storetest.Message("checked", ""), storetest.Message("unique", ""))
@@ -168,6 +171,7 @@ func TestSettleRefused(t *testing.T) {
 }
 
 func TestOnlyTheIDIsDuplicate(t *testing.T) {
+	level.Gate(t, "tests settles")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		for _, prefix := range []string{"outbox", "Почта"} {
 			f := unmigrated(t, with(server.DSN, "character_set_results", "latin1"))

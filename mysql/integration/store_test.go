@@ -38,6 +38,7 @@ var engine = &storetest.Engine{
 }
 
 func TestStore(t *testing.T) {
+	level.Gate(t, "runs the store suite")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		storetest.Run(t, func(t *testing.T) *storetest.Fixture { return &unmigrated(t, server.DSN).Fixture })
 	})
@@ -78,6 +79,7 @@ func (f *fixture) everything() {
 }
 
 func TestSurfaceOpenProducer(t *testing.T) {
+	level.Gate(t, "tests settles")
 	onEach(t, func(_ *testing.T, f *fixture) {
 		storetest.SurfaceSkipsOpenProducer(&f.Fixture)
 	})

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -18,7 +18,7 @@ const batch = enginetest.Batch
 // benchEach runs bench on every server, with an outbox of 16 lanes.
 func benchEach(b *testing.B, bench func(b *testing.B, f *fixture)) {
 	b.Helper()
-	for _, server := range containers.Servers(b, "postgres") {
+	for _, server := range optin.Servers(b, "postgres") {
 		b.Run(server.Version, func(b *testing.B) {
 			f := unmigrated(b, server.DSN)
 			f.Tables.Lanes = 16

@@ -23,12 +23,14 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/movetest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 )
 
 func TestConformance(t *testing.T) {
+	level.Gate(t, "runs the conformance suite")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		enginetest.Conformance(t, target(t, server))
 	})
@@ -38,7 +40,7 @@ func TestConformance(t *testing.T) {
 // who have the privileges of schema/grants.sql and no others.
 func TestConformanceOddNames(t *testing.T) {
 	level.Long(t, "repeats scenarios of the conformance suite")
-	server := containers.Servers(t, "postgres")[0]
+	server := optin.Servers(t, "postgres")[0]
 	odd := target(t, server)
 	odd.As = as(t, server)
 	odd.Place = func(ctx context.Context, own *conformance.Target, suffix string) (func(context.Context) error, error) {
@@ -53,7 +55,7 @@ func TestConformanceOddNames(t *testing.T) {
 // after the last row it read. It needs an engine with concurrent writers.
 func TestWatermarkReaderIsFound(t *testing.T) {
 	level.Long(t, "runs a scenario on a broken store")
-	found := target(t, containers.Servers(t, "postgres")[0])
+	found := target(t, optin.Servers(t, "postgres")[0])
 	found.Dialect = &watermark{Dialect: postgres.New(), seen: make(map[string]int64)}
 	found.Patience = 5 * time.Second
 	found.Known = nil
@@ -100,7 +102,7 @@ func (s *watermarkStore) Ready(ctx context.Context, db dialect.DB, lane int, aft
 // TestWaitingSettleIsFound checks that a scenario fails a store that waits for open producers, and names the call.
 func TestWaitingSettleIsFound(t *testing.T) {
 	level.Long(t, "runs a scenario on a broken store")
-	found := target(t, containers.Servers(t, "postgres")[0])
+	found := target(t, optin.Servers(t, "postgres")[0])
 	found.Dialect = waiting{postgres.New()}
 	found.Patience = 5 * time.Second
 	report, err := conformance.Check(t.Context(), found, conformance.Options{Match: regexp.MustCompile("^Settle/WaitsForNoProducer$")})
@@ -141,7 +143,7 @@ func (s waitingStore) Settle(ctx context.Context, db dialect.DB, lease dialect.L
 // without locking it.
 func TestLooseFenceIsFound(t *testing.T) {
 	level.Long(t, "runs a scenario on a broken store")
-	found := target(t, containers.Servers(t, "postgres")[0])
+	found := target(t, optin.Servers(t, "postgres")[0])
 	found.Dialect = loose{postgres.New()}
 	report, err := conformance.Check(t.Context(), found, conformance.Options{Match: regexp.MustCompile("^Settle/FenceHoldsTheLane$")})
 	if err != nil {
@@ -184,7 +186,7 @@ func (s *looseStore) Settle(ctx context.Context, db dialect.DB, lease dialect.Le
 // TestWasteIsFound checks that the cost scenarios fail on a store that reads too many rows.
 func TestWasteIsFound(t *testing.T) {
 	level.Long(t, "runs scenarios on broken stores")
-	costtest.Run(t, target(t, containers.Servers(t, "postgres")[0]), quote)
+	costtest.Run(t, target(t, optin.Servers(t, "postgres")[0]), quote)
 }
 
 // dumps reports whether a pg_dump at least as new as the server is installed.
@@ -253,7 +255,7 @@ func target(t *testing.T, server *containers.Server) conformance.Target {
 	t.Helper()
 	target := pgtest.Target(server, server.DSN)
 	if dumps(t, server) {
-		servers := containers.Servers(t, "postgres")
+		servers := optin.Servers(t, "postgres")
 		target.Restore = restore(server.DSN, servers[len(servers)-1].DSN) // another server, if any
 	}
 	return target
@@ -261,7 +263,7 @@ func target(t *testing.T, server *containers.Server) conformance.Target {
 
 // TestMove adds this engine's other versions, roles and odd names to the tests of package move.
 func TestMove(t *testing.T) {
-	level.Gate(t, "moves whole outboxes")
+	level.Long(t, "moves whole outboxes")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		odd := target(t, server)
 		odd.As, odd.Prefix = as(t, server), `O'd "x"`

@@ -5,11 +5,13 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // TestClassify provokes each kind of error on a server.
 func TestClassify(t *testing.T) {
+	level.Gate(t, "every retry depends on it")
 	runs, locked := storetest.Runs, storetest.Locked
 	const session, kill = `SELECT pg_backend_pid()`, `SELECT pg_terminate_backend(%s)`
 	onEach(t, func(_ *testing.T, f *fixture) {

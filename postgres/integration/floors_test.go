@@ -8,11 +8,13 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func TestHorizon(t *testing.T) {
+	level.Gate(t, "a wrong read would hide messages")
 	onEach(t, func(t *testing.T, f *fixture) {
 		sweeper := f.Store.(dialect.Sweeper)
 		horizon := func() dialect.Horizon { return enginetest.Horizon(&f.Fixture, dialect.Floors{}) }
@@ -62,6 +64,7 @@ func TestHorizon(t *testing.T) {
 
 // A restore on the same server brings back rows below the floors.
 func TestFloorsEndWithARestore(t *testing.T) {
+	level.Gate(t, "a wrong read would hide messages")
 	onEach(t, func(_ *testing.T, f *fixture) {
 		f.InsertRun(storetest.Key(1), 3)
 		h := enginetest.Horizon(&f.Fixture, dialect.Floors{})
@@ -117,6 +120,7 @@ func (f *fixture) pages(floor int64) int {
 // TestNumberBeforeSeq stops inserts just before they get a seq. Their transactions must
 // already have an id, so that a horizon sees them.
 func TestNumberBeforeSeq(t *testing.T) {
+	level.Gate(t, "a wrong read would hide messages")
 	onEach(t, func(t *testing.T, f *fixture) {
 		for name, insert := range map[string]func() error{
 			"library": func() error { return f.TryInsert(storetest.Message("a", "k")) },

@@ -20,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/relay"
@@ -102,6 +103,7 @@ func TestWaitForThePoolIsNamed(t *testing.T) {
 }
 
 func TestNativeHandlers(t *testing.T) {
+	level.Gate(t, "an ordinary service depends on it")
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Exec(`CREATE TABLE {thing} (pos serial, n integer, level text)`)
 		box := f.Box(stdlib.OpenDBFromPool(f.pgxPool(4)))

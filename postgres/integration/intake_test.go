@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/optional"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -71,6 +72,7 @@ func (f *fixture) positions() []string {
 }
 
 func TestTakeInStoresNewMessagesInOrder(t *testing.T) {
+	level.Gate(t, "an ordinary service depends on it")
 	onEach(t, func(_ *testing.T, f *fixture) {
 		f.Exec(`DROP TABLE {control}`)
 		for letter, name := range map[rune]string{'b': "receipts", 'c': "prefix", 'd': "name", 'e': "stranger"} {
@@ -131,6 +133,7 @@ func TestTakeInWritesTheRowsOfInsert(t *testing.T) {
 }
 
 func TestTakeInMovesAllPositionsOrNothing(t *testing.T) {
+	level.Gate(t, "an ordinary service depends on it")
 	onEach(t, func(_ *testing.T, f *fixture) {
 		f.addPositions()
 		for _, names := range [][]string{{"r"}, {"s"}, {"p", "r"}, {"p", "s"}} {

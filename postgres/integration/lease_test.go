@@ -11,11 +11,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // TestSettleBehindItself repeats a settle while the first attempt, whose client has disconnected, is still running.
 func TestSettleBehindItself(t *testing.T) {
+	level.Gate(t, "tests leases")
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.InsertRun(storetest.Key(0), 3)
 		lease := f.Claim(1, "me")
@@ -51,6 +53,7 @@ func (c conn) BeginTx(ctx context.Context, opts *sql.TxOptions) (*sql.Tx, error)
 
 // TestRaisedIsolation runs the store in sessions whose default isolation is higher.
 func TestRaisedIsolation(t *testing.T) {
+	level.Gate(t, "tests leases")
 	onEach(t, func(t *testing.T, f *fixture) {
 		for _, level := range []string{"repeatable read", "serializable"} {
 			t.Run(level, func(t *testing.T) {
@@ -81,6 +84,7 @@ func TestRaisedIsolation(t *testing.T) {
 // TestSilentSessionIsEnded checks that multi-statement writes set an idle timeout. Otherwise a
 // relay cut off in a transaction would keep its lane locked.
 func TestSilentSessionIsEnded(t *testing.T) {
+	level.Gate(t, "tests kills")
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Exec(`CREATE TABLE {schema}.bound (what text, idle interval)`)
 		f.Exec(`CREATE FUNCTION {schema}.note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN

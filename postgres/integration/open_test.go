@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 )
@@ -33,6 +34,7 @@ func TestOpenSettings(t *testing.T) {
 
 // TestNativeTx enqueues and records in a native pgx transaction, in every mode.
 func TestNativeTx(t *testing.T) {
+	level.Gate(t, "an ordinary service depends on it")
 	onEach(t, func(t *testing.T, f *fixture) {
 		for _, mode := range every {
 			t.Run(mode, func(t *testing.T) {
@@ -81,6 +83,7 @@ func TestNativeTx(t *testing.T) {
 
 // TestInTx enqueues together with the commit, in every mode.
 func TestInTx(t *testing.T) {
+	level.Gate(t, "an ordinary service depends on it")
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Exec(`CREATE TABLE {schema}.business (n int PRIMARY KEY)`)
 		for i, mode := range every {
@@ -207,6 +210,7 @@ func (c *counter) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndDat
 
 // TestWake checks that Wake reaches the listeners of the same tables, and no others.
 func TestWake(t *testing.T) {
+	level.Gate(t, "an ordinary service depends on it")
 	onEach(t, func(t *testing.T, f *fixture) {
 		waker := f.Store.(dialect.Waker)
 		listen := func(db *sql.DB, g *fixture) (woken chan struct{}, ended chan error, stop func()) {

@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 )
@@ -253,7 +254,7 @@ func TestPartitionsKeepGrants(t *testing.T) {
 
 func TestConformancePartitioned(t *testing.T) {
 	level.Long(t, "repeats scenarios of the conformance suite")
-	enginetest.RunPartitioned(t, target(t, containers.Servers(t, "postgres")[0]),
+	enginetest.RunPartitioned(t, target(t, optin.Servers(t, "postgres")[0]),
 		"Settle/ExactlyTheRowsNamed|Operator/.*|Relay/(ReplaySameID|DiscardIsRecorded)|Purge/OnlyDone", 6)
 }
 

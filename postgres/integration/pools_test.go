@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/relay"
@@ -240,6 +241,7 @@ func (f *fixture) awaitsLanes() bool {
 }
 
 func TestAbandonedStatementsEnd(t *testing.T) {
+	level.Gate(t, "tests kills")
 	onEach(t, func(t *testing.T, f *fixture) {
 		defer f.Lock(`LOCK TABLE {lane}`).Rollback()
 		for _, db := range []*sql.DB{f.Open(f.DSN), stdlib.OpenDBFromPool(f.pgxPool(1))} {
@@ -250,6 +252,7 @@ func TestAbandonedStatementsEnd(t *testing.T) {
 }
 
 func TestCloseWaitsForTheCancellation(t *testing.T) {
+	level.Gate(t, "tests kills")
 	onEach(t, func(t *testing.T, f *fixture) {
 		defer f.Lock(`LOCK TABLE {lane}`).Rollback()
 		db := f.Open(f.DSN)

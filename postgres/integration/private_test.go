@@ -10,6 +10,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
@@ -51,6 +52,7 @@ func (f *fixture) partitionByDay() {
 }
 
 func TestNewTablesArePrivate(t *testing.T) {
+	level.Gate(t, "an ordinary service depends on it")
 	for name, create := range map[string]func(*fixture){
 		"Migrate": func(f *fixture) { f.Migrate() },
 		"OddName": func(f *fixture) {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 )
@@ -166,7 +166,7 @@ func TestReviseWaits(t *testing.T) {
 }
 
 func BenchmarkRevise(b *testing.B) {
-	for _, server := range containers.Servers(b, "postgres") {
+	for _, server := range optin.Servers(b, "postgres") {
 		b.Run(server.Version, func(b *testing.B) {
 			storetest.BenchmarkRevise(b, func(b *testing.B) *storetest.Fixture {
 				b.Helper()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 )
 
@@ -15,5 +16,5 @@ func TestSuiteLeavesNoRoutines(t *testing.T) {
 // TestFlawedRoutinesAreFound checks that the scenarios fail on routines that break a promise.
 func TestFlawedRoutinesAreFound(t *testing.T) {
 	level.Long(t, "runs scenarios on broken routines")
-	routinetest.FindsFlaws(t, target(t, containers.Servers(t, "postgres")[0]))
+	routinetest.FindsFlaws(t, target(t, optin.Servers(t, "postgres")[0]))
 }

@@ -6,11 +6,13 @@ import (
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func TestStore(t *testing.T) {
+	level.Gate(t, "runs the store suite")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		storetest.Run(t, func(t *testing.T) *storetest.Fixture { return &unmigrated(t, server.DSN).Fixture })
 	})
@@ -18,7 +20,7 @@ func TestStore(t *testing.T) {
 
 func TestStoreOddNames(t *testing.T) {
 	level.Long(t, "repeats the store suite")
-	server := containers.Servers(t, "postgres")[0]
+	server := optin.Servers(t, "postgres")[0]
 	storetest.RunWithUsersColumns(t, func(t *testing.T) *storetest.Fixture { return unmigrated(t, server.DSN).WithOddNames() })
 }
 
@@ -30,6 +32,7 @@ func TestMutants(t *testing.T) {
 // TestReplayBesideItsSettle replays a message while its previous replay is being settled. The two replays must get
 // different numbers.
 func TestReplayBesideItsSettle(t *testing.T) {
+	level.Gate(t, "tests settles")
 	onEach(t, func(t *testing.T, f *fixture) {
 		leaving := map[string]string{
 			"published": `WITH gone AS (DELETE FROM {ready} RETURNING *)
@@ -64,15 +67,18 @@ func TestReplayBesideItsSettle(t *testing.T) {
 }
 
 func TestSurfaceGivesWay(t *testing.T) {
+	level.Gate(t, "tests settles")
 	onEach(t, func(_ *testing.T, f *fixture) { f.CheckSurfaceGivesWay() })
 }
 
 func TestCancelAwaitsReschedule(t *testing.T) {
+	level.Gate(t, "tests settles")
 	onEach(t, func(_ *testing.T, f *fixture) { routinetest.CancelAwaitsReschedule(&f.Fixture) })
 }
 
 // A user's trigger may skip the rows of done, or route them to another table. Their keys must go on.
 func TestTriggerSkipsDoneRows(t *testing.T) {
+	level.Gate(t, "tests settles")
 	onEach(t, func(_ *testing.T, f *fixture) {
 		f.Exec("CREATE FUNCTION {thing}() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'")
 		f.Exec("CREATE TRIGGER skip BEFORE INSERT ON {done} FOR EACH ROW EXECUTE FUNCTION {thing}()")

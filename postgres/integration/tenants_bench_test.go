@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -26,7 +26,7 @@ const (
 
 // BenchmarkNoisyTenants measures how long quiet tenants wait beside imports, and how long those take, with and without Config.Tenant.
 func BenchmarkNoisyTenants(b *testing.B) {
-	server := containers.Servers(b, "postgres")[0]
+	server := optin.Servers(b, "postgres")[0]
 	for _, imports := range []int{1, 3} {
 		b.Run(fmt.Sprint("imports=", imports), func(b *testing.B) {
 			for b.Loop() {

@@ -36,6 +36,7 @@ func (f *fixture) elsewhere() *fixture {
 }
 
 func TestOnlyProducersHoldFloors(t *testing.T) {
+	level.Gate(t, "a wrong read would hide messages")
 	onEach(t, func(_ *testing.T, f *fixture) {
 		relay, _ := f.as("relay")
 		tx := f.Lock(`CREATE TABLE {thing} AS TABLE {ready}`)
@@ -91,6 +92,7 @@ func TestPreparedTransactions(t *testing.T) {
 
 // With a cache, a session may hold a low seq for a transaction that has not begun.
 func TestCachedSequenceGivesNoFloor(t *testing.T) {
+	level.Gate(t, "a wrong read would hide messages")
 	onEach(t, func(_ *testing.T, f *fixture) {
 		f.Exec(`ALTER TABLE {ready} ALTER seq SET CACHE 10`)
 		f.Exec(enqueueByHand)
@@ -99,6 +101,7 @@ func TestCachedSequenceGivesNoFloor(t *testing.T) {
 }
 
 func TestFloorsEndWithARestartedCounter(t *testing.T) {
+	level.Gate(t, "a wrong read would hide messages")
 	onEach(t, func(_ *testing.T, f *fixture) {
 		f.Exec(enqueueByHand)
 		for _, restart := range []string{`TRUNCATE {ready} RESTART IDENTITY`, `DELETE FROM {ready}; ALTER TABLE {ready} ALTER seq RESTART`} {
@@ -111,7 +114,7 @@ func TestFloorsEndWithARestartedCounter(t *testing.T) {
 }
 
 func TestInspectNamesOldProducer(t *testing.T) {
-	level.Gate(t, "waits for a transaction to grow old")
+	level.Long(t, "waits for a transaction to grow old")
 	onEach(t, func(_ *testing.T, f *fixture) {
 		operator, _ := f.as("operator") // it cannot see when other roles' transactions began
 		producer, _ := f.as("producer")

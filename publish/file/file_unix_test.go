@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/publish/file"
 )
 
@@ -58,7 +58,7 @@ func TestKilledWritersLoseNothing(t *testing.T) {
 		writer, accepted int
 		err              error
 	}
-	ends := make(chan end)
+	ends, random := make(chan end), level.Rand(t)
 	start := func(writer, from int) {
 		cmd := exec.CommandContext(t.Context(), os.Args[0])
 		cmd.Env = append(os.Environ(), "FILE_TEST_CHILD="+path, fmt.Sprintf("FILE_TEST_KEY=%d", writer), fmt.Sprintf("FILE_TEST_FROM=%d", from))
@@ -70,14 +70,14 @@ func TestKilledWritersLoseNothing(t *testing.T) {
 		if err != nil {
 			t.Fatalf("start writer %d: %v", writer, err)
 		}
-		after := 1 + rand.IntN(5) // the number of batches to accept before the kill
+		after, late := 1+random.IntN(5), time.Duration(random.Int64N(int64(2*time.Millisecond))) // the batches and the time before the kill
 		go func() {
 			accepted := from - 1
 			lines := bufio.NewScanner(out)
 			for n := 0; lines.Scan(); n++ {
 				_, _ = fmt.Sscan(lines.Text(), &accepted)
 				if n == after {
-					time.Sleep(rand.N(2 * time.Millisecond)) // randomize the moment
+					time.Sleep(late)
 					_ = cmd.Process.Kill()
 				}
 			}

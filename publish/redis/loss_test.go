@@ -3,12 +3,12 @@ package redis_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
 	"github.com/outbox-suite/outbox/internal/testing/sinktest"
 	"github.com/outbox-suite/outbox/receive"
@@ -169,9 +169,7 @@ func TestTrimOfStoredEntriesIsNoLoss(t *testing.T) {
 		for range 3 {
 			d.run(b.source(t, "", orders))
 		}
-		seed := rand.Uint64()
-		t.Log("seed", seed)
-		random := rand.New(rand.NewPCG(seed, 0))
+		random := level.Rand(t)
 		n := 0
 		for range 150 {
 			more := 1 + random.IntN(80)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestRecovery(t *testing.T) {
-	level.Gate(t, "runs consumers that recover from losses")
+	level.Long(t, "runs consumers that recover from losses")
 	t.Parallel()
 	recoverFromTrims(t, newBroker(t))
 }

@@ -33,7 +33,7 @@ func (b *broker) open(c redis.Config) (relay.Publisher, error) {
 }
 
 func TestPublisher(t *testing.T) {
-	level.Gate(t, "runs the publishers' suite")
+	level.Long(t, "runs the publishers' suite")
 	t.Parallel()
 	b := newBroker(t)
 	cfg := redis.Config{NoCreate: true, MissingGrace: time.Hour}

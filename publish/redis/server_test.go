@@ -33,6 +33,7 @@ type broker struct {
 // installed returns the machine's redis-server.
 func installed(tb testing.TB) string {
 	tb.Helper()
+	level.Server(tb, "Redis")
 	return need.Program(tb, "redis-server")
 }
 
@@ -51,6 +52,7 @@ func oldest(tb testing.TB) string {
 // named returns the redis-server that an environment variable names.
 func named(tb testing.TB, name, variable, version string) string {
 	tb.Helper()
+	level.Server(tb, "Redis")
 	binary, err := exec.LookPath(os.Getenv(variable))
 	if err != nil {
 		need.Missing(tb, name, variable+" names no redis-server "+version)

@@ -30,7 +30,7 @@ import (
 )
 
 func TestSource(t *testing.T) {
-	level.Gate(t, "runs the sources' suite")
+	level.Long(t, "runs the sources' suite")
 	t.Parallel()
 	target := sourceTarget(newBroker(t))
 	jobtest.RunLong(t, target)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestSuite(t *testing.T) {
-	level.Gate(t, "waits for polls")
+	level.Long(t, "waits for polls")
 	suite.LongExceptMain(t, suite.Sources)
 	dir := t.TempDir()
 	sourcetest.Run(t, subscribetest.Target(func(name string) (*outbox.Outbox, error) {

@@ -14,7 +14,7 @@ import (
 )
 
 func TestPublisher(t *testing.T) {
-	level.Gate(t, "runs the publishers' suite")
+	level.Long(t, "runs the publishers' suite")
 	t.Parallel()
 	for name, mode := range map[string]webhook.Mode{"structured": webhook.Structured, "binary": webhook.Binary} {
 		t.Run(name, func(t *testing.T) {

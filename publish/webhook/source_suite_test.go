@@ -26,7 +26,7 @@ import (
 )
 
 func TestSource(t *testing.T) {
-	level.Gate(t, "runs the sources' suite")
+	level.Long(t, "runs the sources' suite")
 	t.Parallel()
 	instances := http.NewServeMux()
 	address := serve(t, instances.ServeHTTP).Listener.Addr().String()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -113,6 +114,7 @@ const (
 // Until its first request, a slow message competes with the healthy ones, and chance decides who gets a slot.
 // After that, it delays none of them.
 func TestStalledMessagesLeaveRoom(t *testing.T) {
+	level.Long(t, "measures the waits beside stalled requests")
 	for _, c := range []struct{ stall, healthy time.Duration }{
 		{time.Hour, 20 * time.Millisecond},
 		{8 * time.Second, 20 * time.Millisecond},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/publish/router"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/relay"
@@ -71,18 +72,20 @@ func TestThrottlingEndpointGetsEveryMessage(t *testing.T) {
 			host := &quota{perSecond: 5, retryAfter: retryAfter}
 			s := newService(t, host.answer)
 			s.run(open(webhook.Config{Transport: s}))
-			s.send(300, "a.test/one")
-			for minutes := 0; host.accepted.Load() < 300 && minutes < 20; minutes++ {
+			n := level.Load(300, 40)
+			s.send(n, "a.test/one")
+			for minutes := 0; int(host.accepted.Load()) < n && minutes < 20; minutes++ {
 				time.Sleep(time.Minute)
 			}
-			if host.accepted.Load() != 300 || host.refused.Load() == 0 {
-				t.Errorf("%d messages arrived after %d refusals, want 300 after some", host.accepted.Load(), host.refused.Load())
+			if int(host.accepted.Load()) != n || host.refused.Load() == 0 {
+				t.Errorf("%d messages arrived after %d refusals, want %d after some", host.accepted.Load(), host.refused.Load(), n)
 			}
 		})
 	})
 }
 
 func TestLimitedURLsDelayNobody(t *testing.T) {
+	level.Long(t, "measures the waits beside throttled URLs")
 	limited := numbered("a.test/limited", 40)
 	check := func(s *service) {
 		s.send(3, limited...)
@@ -143,6 +146,7 @@ func TestRateLimitKeepsAHostWithinItsQuota(t *testing.T) {
 func TestTTLEndsALasting429(t *testing.T) {
 	for name, scope := range map[string]outbox.Scope{"outbox": {}, "topic": {Topic: "a.test/one"}, "host": {Destination: "a.test"}} {
 		t.Run(name, func(t *testing.T) {
+			level.LongUnless(t, name == "topic")
 			eachRetryAfter(t, "86400", func(t *testing.T, retryAfter string) {
 				withEveryConstructor(t, func(t *testing.T, open opener) {
 					s := newService(t, (&quota{retryAfter: retryAfter}).answer)

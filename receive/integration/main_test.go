@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/mysql"
@@ -41,10 +40,10 @@ func newBox(tb testing.TB, engine string) *outbox.Outbox {
 		db, err = sqlite.Open(filepath.Join(tb.TempDir(), "outbox.db"))
 	case "postgres":
 		d, drop = postgres.New(), drop+" CASCADE"
-		db, err = postgres.Open(containers.Servers(tb, engine)[0].DSN)
+		db, err = postgres.Open(optin.Servers(tb, engine)[0].DSN)
 	default:
 		d = mysql.New()
-		db, err = mysql.Open(containers.Servers(tb, engine)[0].DSN)
+		db, err = mysql.Open(optin.Servers(tb, engine)[0].DSN)
 	}
 	must(tb, err)
 	tb.Cleanup(func() { db.Close() })

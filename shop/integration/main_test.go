@@ -19,7 +19,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
@@ -68,7 +67,7 @@ func onServers[T interface {
 			if t, ok := any(t).(*testing.T); ok {
 				t.Parallel()
 			}
-			for _, server := range containers.Servers(t, engine) {
+			for _, server := range optin.Servers(t, engine) {
 				t.Run(server.Version, func(t T) {
 					s, open := &site{tb: t, dialect: mysql.New(), stem: "s" + strings.ToLower(rand.Text()[:8]) + "_"}, mysql.Open
 					if engine == "postgres" {

@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/standin/tds"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -105,7 +106,7 @@ func onEachDatabase(t *testing.T, test func(t *testing.T, d database)) {
 		test(t, standIn(t))
 	})
 	t.Run("Server", func(t *testing.T) {
-		for _, server := range containers.Servers(t, "sqlserver") {
+		for _, server := range optin.Servers(t, "sqlserver") {
 			for _, d := range databases(t, server) {
 				t.Run(server.Version+"/RCSI="+d.rcsi, func(t *testing.T) { test(t, d) })
 			}

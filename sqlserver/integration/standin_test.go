@@ -15,6 +15,7 @@ import (
 	mssql "github.com/microsoft/go-mssqldb"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/need"
 	"github.com/outbox-suite/outbox/internal/testing/standin/tds"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
@@ -53,6 +54,7 @@ func standIn(t *testing.T) database {
 // OUTBOX_REQUIRE names sqlserver-standin.
 func standInWith(t *testing.T, snapshots string) database {
 	t.Helper()
+	level.Server(t, "the stand-in")
 	s, err := starters[snapshots]()
 	if err != nil {
 		t.Fatal(err)

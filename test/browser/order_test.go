@@ -10,10 +10,10 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/helpers/text"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/test/internal/dbtest"
 	"github.com/outbox-suite/outbox/ui"
@@ -116,7 +116,7 @@ func testDoubleClick(t *testing.T, box *outbox.Outbox) {
 // A trigger holds a discard in its second step.
 func TestBrowserLongAction(t *testing.T) {
 	level.Long(t, "starts a browser")
-	for _, server := range containers.Servers(t, "postgres") {
+	for _, server := range optin.Servers(t, "postgres") {
 		for _, stops := range []bool{false, true} {
 			db := dbtest.New(t, "postgres", server.DSN)
 			box := withDeadLetters(t, db)

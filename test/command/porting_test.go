@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
@@ -27,6 +26,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/need"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/platform"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/publish/nats"
@@ -63,9 +63,9 @@ type portingGuide struct{ plan, test, move, grant, check string }
 func (g portingGuide) port(t *testing.T) {
 	addr, _ := natsServer(t)
 	broker := "nats://app:hunter2@" + addr
-	server := containers.Servers(t, "postgres")[0].DSN
+	server := optin.Servers(t, "postgres")[0].DSN
 	role, password := newRole(t, server)
-	source := dbtest.New(t, "mysql", containers.Servers(t, "mysql")[0].DSN)
+	source := dbtest.New(t, "mysql", optin.Servers(t, "mysql")[0].DSN)
 	target := dbtest.New(t, "postgres", server)
 	follow := terminal(t, strings.NewReplacer(
 		"mysql://owner@old.internal:3306/shop", source.DSN, "postgres://owner@new.internal:5432/shop", target.DSN, "shop-api", role))

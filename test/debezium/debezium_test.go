@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
@@ -33,7 +32,7 @@ func TestPage(t *testing.T) {
 	ok(t, cmdtest.Build(t.TempDir()))
 	for _, e := range engines {
 		t.Run(e.name, func(t *testing.T) {
-			for _, server := range containers.Servers(t, e.name) {
+			for _, server := range optin.Servers(t, e.name) {
 				t.Run(server.Version, func(t *testing.T) { follow(newShop(t, e, server)) })
 			}
 		})

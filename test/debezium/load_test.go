@@ -13,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/publish/kafka"
 )
 
@@ -40,8 +41,7 @@ func (s *shop) produce() (stop func()) {
 	}
 	var running sync.WaitGroup
 	stopped := make(chan struct{})
-	seed := rand.Uint64()
-	s.t.Logf("seed %d", seed)
+	seed := level.Seed(s.t)
 	for i := range uint64(producers) {
 		dice := rand.New(rand.NewPCG(seed, i))
 		change := func(ctx context.Context, tx *sql.Tx) error { return s.change(ctx, tx, dice) }

@@ -17,7 +17,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/harness/demo"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
@@ -111,7 +110,7 @@ func TestKeep(t *testing.T) {
 }
 
 func TestServer(t *testing.T) {
-	for _, server := range containers.Servers(t, "postgres") {
+	for _, server := range optin.Servers(t, "postgres") {
 		t.Run(server.Version, func(t *testing.T) {
 			db, err := postgres.Open(server.DSN)
 			if err != nil {

@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/harness/demo"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 func TestShop(t *testing.T) {
@@ -16,7 +16,7 @@ func TestShop(t *testing.T) {
 			cmd, folder := command(t, nil, "--shop", "--orders", "12", "--writers", "2", "--seed", "42", "--json")
 			if engine != "sqlite" {
 				cmd.Args = append(cmd.Args, "--dsn", "env:SERVER")
-				cmd.Env = append(cmd.Env, "SERVER="+containers.Servers(t, engine)[0].DSN)
+				cmd.Env = append(cmd.Env, "SERVER="+optin.Servers(t, engine)[0].DSN)
 			}
 			out, err := cmd.CombinedOutput()
 			var r demo.ShopReport

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/harness/demo"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/postgres"
 )
 
@@ -43,7 +43,7 @@ func TestSubscribers(t *testing.T) {
 
 // The producer and two subscribers use two schemas. Dropping one fails if the demo leaves a table behind.
 func TestSubscribersOnAServer(t *testing.T) {
-	dsn := containers.Servers(t, "postgres")[0].DSN
+	dsn := optin.Servers(t, "postgres")[0].DSN
 	db, err := postgres.Open(dsn)
 	if err != nil {
 		t.Fatal(err)

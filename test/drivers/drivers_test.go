@@ -18,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/pgcluster"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
@@ -51,12 +52,13 @@ func onEachDriver(t *testing.T, test func(t *testing.T, f *storetest.Fixture)) {
 }
 
 func TestDrivers(t *testing.T) {
+	level.Gate(t, "an ordinary service depends on it")
 	onEachDriver(t, func(_ *testing.T, f *storetest.Fixture) { pgtest.Everything(f) })
 }
 
 func TestStoreDrivers(t *testing.T) {
 	level.Long(t, "repeats the store suite")
-	server := containers.Servers(t, "postgres")[0]
+	server := optin.Servers(t, "postgres")[0]
 	for _, driver := range []string{"pq", "pgdriver"} {
 		t.Run(driver, func(t *testing.T) {
 			storetest.Run(t, func(t *testing.T) *storetest.Fixture { return pgtest.New(t, server.DSN+"#"+driver) })
@@ -65,6 +67,7 @@ func TestStoreDrivers(t *testing.T) {
 }
 
 func TestHiddenRollback(t *testing.T) {
+	level.Gate(t, "an ordinary service depends on it")
 	onEachDriver(t, func(_ *testing.T, f *storetest.Fixture) { f.CheckHiddenRollback() })
 }
 
@@ -113,7 +116,7 @@ func TestFormatsOfValues(t *testing.T) {
 
 func TestConformanceDrivers(t *testing.T) {
 	level.Long(t, "repeats scenarios of the conformance suite")
-	server := containers.Servers(t, "postgres")[0]
+	server := optin.Servers(t, "postgres")[0]
 	for _, driver := range []string{"pq", "pgdriver"} {
 		t.Run(driver, func(t *testing.T) {
 			enginetest.OtherSessions(t, pgtest.Target(server, server.DSN+"#"+driver))

@@ -45,7 +45,7 @@ func inOneTransaction(t *testing.T, f *storetest.Fixture) (*outbox.Outbox, *cons
 }
 
 func TestDeliverInOneTransaction(t *testing.T) {
-	level.Gate(t, "runs a hundred relays")
+	level.Long(t, "runs a hundred relays")
 	onEach(t, func(t *testing.T, f *storetest.Fixture) {
 		box, c := inOneTransaction(t, f)
 		errBusy := errors.New("busy")
@@ -78,7 +78,7 @@ func TestDeliverInOneTransaction(t *testing.T) {
 }
 
 func TestDeliverInOneTransactionNamesAQueryOfThePool(t *testing.T) {
-	level.Gate(t, "waits for a handler's timeout")
+	level.Long(t, "waits for a handler's timeout")
 	onEach(t, func(t *testing.T, f *storetest.Fixture) {
 		box, c := inOneTransaction(t, f)
 		consumer.Handle(c, outbox.Event[struct{}]{Type: "placed"}, func(ctx context.Context, _ *sql.Tx, _ struct{}) error {
@@ -93,7 +93,7 @@ func TestDeliverInOneTransactionNamesAQueryOfThePool(t *testing.T) {
 }
 
 func TestDeliverInOneTransactionRetriesAHandlerWithoutTx(t *testing.T) {
-	level.Gate(t, "waits for a handler's timeout")
+	level.Long(t, "waits for a handler's timeout")
 	onEach(t, func(t *testing.T, f *storetest.Fixture) {
 		box, c := inOneTransaction(t, f)
 		consumer.HandleWithoutTx(c, outbox.Event[struct{}]{Type: "placed"}, func(ctx context.Context, _ struct{}) error {

@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -43,20 +41,6 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// seedOf logs and returns OUTBOX_SEED or a new seed.
-func seedOf(t *testing.T) uint64 {
-	t.Helper()
-	seed := uint64(rand.Uint32()) + 1
-	if text := os.Getenv("OUTBOX_SEED"); text != "" {
-		var err error
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatalf("OUTBOX_SEED: %v", err)
-		}
-	}
-	t.Logf("seed: OUTBOX_SEED=%d go test -C test ./endtoend -v -run '^%s$'", seed, t.Name())
-	return seed
-}
-
 // everyFault lists the faults injected for each pair of engine and broker. The seed decides their order.
 var everyFault = []fault{relayDies, relayKilled, consumerDies, consumerKilled, handlerFails, brokerKilled, serverKilled}
 
@@ -81,7 +65,7 @@ func TestPairs(t *testing.T) {
 			if server == nil {
 				t.Logf("the database of %s is not restarted here", e.name)
 			}
-			r := newTrial(t, e, b, shop, billing, newPlan(seedOf(t), sizeOf(server != nil)))
+			r := newTrial(t, e, b, shop, billing, newPlan(level.Seed(t), sizeOf(server != nil)))
 			r.database = server
 			for _, f := range r.run().Summary() {
 				t.Errorf("%v", f)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/sqlite"
@@ -45,7 +46,7 @@ func (e engine) databases(t *testing.T) (shop, billing string, server *container
 		return filepath.Join(folder, "shop.db"), filepath.Join(folder, "billing.db"), nil
 	}
 	// Take the newest server that can be restarted, or else the newest.
-	all := containers.Servers(t, e.name)
+	all := optin.Servers(t, e.name)
 	chosen := all[len(all)-1]
 	for _, s := range all {
 		if s.CanRestart() {

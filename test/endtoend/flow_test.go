@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/harness/delivery"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // instances is the number of processes of each role.
@@ -41,7 +42,7 @@ func newFlow(t *testing.T, from, to engine, b broker, s scale) *flow {
 	shop, _, _ := from.databases(t)
 	_, consumer, _ := to.databases(t)
 	f := &flow{
-		trial:   newTrial(t, from, b, shop, consumer, newPlan(seedOf(t), s)),
+		trial:   newTrial(t, from, b, shop, consumer, newPlan(level.Seed(t), s)),
 		parts:   map[string]*[instances]*part{"producer": {}, "relay": {}, "service": {}},
 		poisons: make(map[uuid.UUID]poison), waiting: make(map[string]bool), blocked: make(map[int]bool),
 		jobs: [instances]map[string]job{{}, {}},

@@ -21,7 +21,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/harness/proxy"
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
@@ -30,6 +29,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/need"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/pgcluster"
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/relay"
@@ -66,7 +66,7 @@ func TestRewind(t *testing.T) {
 	})
 
 	t.Run("RestoredDump", func(t *testing.T) {
-		dsn := dbtest.New(t, "mysql", containers.Servers(t, "mysql")[0].DSN).DSN
+		dsn := dbtest.New(t, "mysql", optin.Servers(t, "mysql")[0].DSN).DSN
 		r := startRewind(t, broker, engineNamed("mysql"), dsn)
 		for _, lost := range waysBack {
 			r.awaitEffects(r.db, r.effects(r.db)+300)

@@ -34,7 +34,7 @@ func TestBreakages(t *testing.T) {
 			// after a stall, and a delayed kill may miss the critical moment.
 			for try := 1; ; try++ {
 				shop, billing, _ := e.databases(t)
-				r := newTrial(t, e, b, shop, billing, newPlan(seedOf(t), scale{orders: 4, calm: 60, storm: 90, faults: c.faults}))
+				r := newTrial(t, e, b, shop, billing, newPlan(level.Seed(t), scale{orders: 4, calm: 60, storm: 90, faults: c.faults}))
 				r.broken = c.broken
 				if c.want == delivery.Lost {
 					r.patience = 4 * time.Second // do not wait long for messages that are lost on purpose

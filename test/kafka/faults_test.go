@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -68,14 +67,6 @@ func topic(tb testing.TB, r reader, partitions int32, config map[string]string) 
 	return name
 }
 
-// seeded returns a random source and prints its seed.
-func seeded(tb testing.TB) *rand.Rand {
-	tb.Helper()
-	seed := rand.Uint64()
-	tb.Logf("seed %d", seed)
-	return rand.New(rand.NewPCG(seed, 0))
-}
-
 // The broker refuses batches that hold a bad record. Only bad messages fail permanently, no
 // later message of their key arrives, and all others arrive once and in order.
 func TestRefusedBatches(t *testing.T) {
@@ -109,7 +100,7 @@ func testRefusedBatches(t *testing.T, c kafka.Config, options ...kfake.Opt) {
 		}
 		return resp, nil, bad
 	})
-	random := seeded(t)
+	random := level.Rand(t)
 	p := connect(t, r, c, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	for judged, late := 0, 0; judged < 8; {
 		topics := []string{topic(t, r, 3, nil), topic(t, r, 1, nil)}
@@ -219,7 +210,7 @@ func testLeadersMove(t *testing.T, c kafka.Config, options ...kfake.Opt) {
 	cluster, r := newCluster(t, append(options, kfake.NumBrokers(3))...)
 	p := connect(t, r, c)
 	name := topic(t, r, 6, nil)
-	random := seeded(t)
+	random := level.Rand(t)
 	var mu sync.Mutex
 	cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.RequestTimedOut, Count: -1, When: func(kmsg.Request) bool {
 		mu.Lock()

@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/proctest"
@@ -41,7 +40,7 @@ func readSpec[Spec any](t *testing.T, file string) Spec {
 
 func newDatabase(t *testing.T, engine string) dbtest.Database {
 	t.Helper()
-	return dbtest.New(t, engine, containers.Servers(t, engine)[0].DSN)
+	return dbtest.New(t, engine, optin.Servers(t, engine)[0].DSN)
 }
 
 // newStream starts NATS with the stream ORDERS, which takes the subject orders.

@@ -37,7 +37,7 @@ func documentedKeys(t *testing.T) (keys []string) {
 }
 
 func TestHashInNode(t *testing.T) {
-	level.Gate(t, "starts Node.js")
+	level.Long(t, "starts Node.js")
 	t.Parallel()
 	node.require(t)
 	const program = `
@@ -61,7 +61,7 @@ func TestHashInNode(t *testing.T) {
 }
 
 func TestSQLiteFromPython(t *testing.T) {
-	level.Gate(t, "starts Python")
+	level.Long(t, "starts Python")
 	t.Parallel()
 	term, keys := python.terminal(t), documentedKeys(t)
 	for _, lanes := range laneCounts {

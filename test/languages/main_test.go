@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
@@ -44,14 +43,14 @@ type database struct {
 
 // everywhere runs test for each language on each server.
 func everywhere(t *testing.T, test func(*testing.T, *language, database)) {
-	level.Gate(t, "runs the examples' programs")
+	level.Long(t, "runs the examples' programs")
 	t.Parallel()
 	for _, l := range []*language{python, node} {
 		for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 			t.Run(l.name+"/"+engine, func(t *testing.T) {
 				t.Parallel()
 				l.require(t)
-				for _, server := range containers.Servers(t, engine) {
+				for _, server := range optin.Servers(t, engine) {
 					t.Run(server.Version, func(t *testing.T) { test(t, l, newDatabase(t, engine, server.DSN)) })
 				}
 			})

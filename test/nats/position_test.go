@@ -3,7 +3,6 @@ package nats_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -84,9 +83,7 @@ func TestSourceRepairsItsDatabase(t *testing.T) {
 	})
 	// The messages are dense and sparse, small and large.
 	t.Run("Restarted", func(t *testing.T) {
-		seed := rand.Uint64()
-		t.Log("seed", seed)
-		random := rand.New(rand.NewPCG(seed, 0))
+		random := level.Rand(t)
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
 		s.catchUp(m, s.filtered(), 1)
 		restore := m.backUp()

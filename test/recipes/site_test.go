@@ -12,10 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/harness/child"
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/test/internal/dbtest"
 	"github.com/outbox-suite/outbox/test/internal/tlstest"
 )
@@ -36,7 +36,7 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	server := containers.Servers(t, "postgres")[0].DSN
+	server := optin.Servers(t, "postgres")[0].DSN
 	ca, config := cmdtest.Authority(t)
 	s := &site{
 		t: t, dir: t.TempDir(), tls: config, built: make(map[string]string),

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/harness/proxy"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/test/internal/dbtest"
 )
@@ -73,7 +73,7 @@ func endsAtOnce(t *testing.T, s *cmdtest.Shell, line, want string) {
 }
 
 func TestWaitOnEveryDriver(t *testing.T) {
-	level.Gate(t, "builds the command")
+	level.Long(t, "builds the command")
 	address := hangsUp(t)
 	for _, scheme := range []string{"postgres", "mysql", "sqlserver", "oracle"} {
 		t.Run(scheme, func(t *testing.T) {
@@ -92,7 +92,7 @@ func TestWaitOnEveryDriver(t *testing.T) {
 
 // A wrong flag does not wait for the database.
 func TestWaitRefusesWrongFlags(t *testing.T) {
-	level.Gate(t, "builds the command")
+	level.Long(t, "builds the command")
 	s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": "mysql://app:secret@" + hangsUp(t) + "/shop"})
 	for line, want := range map[string]string{
 		"relay --publish nonsense:":                          "publisher is unknown",
@@ -114,10 +114,10 @@ func TestWaitRefusesWrongFlags(t *testing.T) {
 }
 
 func TestWaitOnServers(t *testing.T) {
-	level.Gate(t, "builds the command")
+	level.Long(t, "builds the command")
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
-			db := dbtest.New(t, engine, containers.Servers(t, engine)[0].DSN)
+			db := dbtest.New(t, engine, optin.Servers(t, engine)[0].DSN)
 			with := func(dsn string) *cmdtest.Shell {
 				return cmdtest.With(t, map[string]string{"OUTBOX_DSN": dsn})
 			}

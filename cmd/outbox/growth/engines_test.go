@@ -12,11 +12,11 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/engines/pool"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 )
 
 // statistics is what the database's planner knows about the tables.
@@ -57,16 +57,16 @@ type engine struct {
 // onEveryEngine leaves out SQL Server and Oracle, whose stand-ins have PostgreSQL's planner.
 func onEveryEngine(t *testing.T, test func(*testing.T, engine)) {
 	t.Run("sqlite", func(t *testing.T) {
-		test(t, engine{gate: []statistics{none}, analyze: "ANALYZE %s", leeway: 2, sessionReads: sqlitePages})
+		test(t, engine{analyze: "ANALYZE %s", leeway: 2, sessionReads: sqlitePages})
 	})
 	postgres := engine{
-		gate: []statistics{none, fresh}, freeze: "ALTER TABLE %s SET (autovacuum_enabled = off)", analyze: "ANALYZE %s",
+		gate: []statistics{none}, freeze: "ALTER TABLE %s SET (autovacuum_enabled = off)", analyze: "ANALYZE %s",
 		leeway: 1.5, databaseReads: postgresReads,
 	}
 	mysql := engine{freeze: "ALTER TABLE %s STATS_AUTO_RECALC = 0", analyze: "ANALYZE TABLE %s", leeway: 1.5, sessionReads: mysqlRows}
 	for name, e := range map[string]engine{"postgres": postgres, "mysql": mysql, "mariadb": mysql} {
 		t.Run(name, func(t *testing.T) {
-			for _, server := range containers.Servers(t, name) {
+			for _, server := range optin.Servers(t, name) {
 				e.dsn = server.DSN
 				t.Run(server.Version, func(t *testing.T) { test(t, e) })
 			}

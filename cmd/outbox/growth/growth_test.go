@@ -4,6 +4,8 @@
 //	steps_test.go    the commands, and what each may cost
 //	meter_test.go    how a command's cost is measured
 //	engines_test.go  the databases, their counters and their statistics
+//
+// inspections_test.go counts what each command costs before its job.
 package growth
 
 import (

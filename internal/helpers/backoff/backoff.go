@@ -3,6 +3,7 @@ package backoff
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"time"
 )
@@ -29,7 +30,7 @@ func Ceiling(n int, least, most time.Duration) time.Duration {
 // Dice returns a random duration from 0 up to, but not including, n.
 type Dice func(n time.Duration) time.Duration
 
-// Shared is a [Dice] that is safe for concurrent use.
+// Shared is a [Dice] that is safe for concurrent use. Tests in virtual time seed it.
 var Shared Dice = rand.N[time.Duration]
 
 // Seeded returns repeatable dice for one goroutine.
@@ -37,6 +38,9 @@ func Seeded(seed uint64) Dice {
 	source := rand.New(rand.NewPCG(seed, 0))
 	return func(n time.Duration) time.Duration { return time.Duration(source.Int64N(int64(n))) }
 }
+
+// Suffix returns eight random hexadecimal digits, for an instance's name.
+func (roll Dice) Suffix() string { return fmt.Sprintf("%08x", int64(roll(1<<32))) }
 
 // Jitter returns d, give or take a quarter.
 func (roll Dice) Jitter(d time.Duration) time.Duration { return d - d/4 + roll(d/2+1) }

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
-	"github.com/outbox-suite/outbox/internal/harness/scenario"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // A world is a done table and its lanes. Its relays take one small step at a time, in any order.
@@ -83,12 +83,7 @@ func (r *modelReader) poll(w *world, pass func()) (fresh []Row) {
 
 // TestGaps checks that a reader returns each row once and each lane in order, and that its position never passes an unread row.
 func TestGaps(t *testing.T) {
-	seed, err := scenario.Seed()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("OUTBOX_SEED=%d", seed)
-	roll := scenario.Rand(seed, t.Name())
+	roll := level.Rand(t)
 	for range 100 {
 		w := &world{rand: roll, lanes: make([]sqlrepair.Lease, 4), open: make([][]Row, 4), stuck: -1}
 		for lane := range w.lanes {

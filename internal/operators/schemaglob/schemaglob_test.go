@@ -2,10 +2,11 @@ package schemaglob
 
 import (
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 func TestNarrower(t *testing.T) {
@@ -37,9 +38,7 @@ func TestNarrower(t *testing.T) {
 
 // Example must agree with trying all short names.
 func TestExample(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := level.Rand(t)
 	names := []string{"a", "b", "c"}
 	for i := 0; len(names[i]) < 5; i++ {
 		names = append(names, names[i]+"a", names[i]+"b", names[i]+"c")

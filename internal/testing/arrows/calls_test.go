@@ -12,6 +12,9 @@ func TestContainersNeedARequest(t *testing.T) {
 		if strings.Contains(code, "containers.Main(") {
 			t.Errorf("%s lets go test pull images unasked: call optin.Main", name)
 		}
+		if strings.Contains(code, "containers.Servers(") {
+			t.Errorf("%s joins the gate unasked: call optin.Servers", name)
+		}
 	}
 }
 

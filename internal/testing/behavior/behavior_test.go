@@ -13,7 +13,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
@@ -39,7 +38,7 @@ func TestSameAsReleased(t *testing.T) {
 	for _, e := range engines {
 		t.Run(e.name, func(t *testing.T) {
 			t.Parallel()
-			for _, server := range containers.Servers(t, e.name) {
+			for _, server := range optin.Servers(t, e.name) {
 				t.Run(server.Version, func(t *testing.T) {
 					e.testServices(t, server.DSN, both)
 					t.Run("start", func(t *testing.T) { e.testStart(t, server.DSN, both) })

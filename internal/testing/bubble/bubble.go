@@ -3,6 +3,7 @@ package bubble
 
 import (
 	"runtime"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -11,7 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
-// Test is [synctest.Test], but uses one processor under the race detector.
+// Test is [synctest.Test], but seeds all jitter, and uses one processor under the race detector.
 //
 // In Go 1.26, all timers of a bubble share one state in the race detector. A timer that is
 // already due fires on the goroutine that sets or reads it. If two goroutines do that at
@@ -22,12 +23,16 @@ func Test(t *testing.T, f func(*testing.T)) {
 		enter()
 		defer leave()
 	}
-	synctest.Test(t, f) //nolint:forbidigo // the only call
+	synctest.Test(t, func(t *testing.T) { //nolint:forbidigo // the only call
+		seedDice(t)
+		f(t)
+	})
 }
 
 // Main is the TestMain of a package that spends its time in bubbles. Their goroutines run only briefly, so further
-// processors mostly spin. An everyday run therefore uses one.
+// processors mostly spin. An everyday run therefore uses one. Their heap is small, so it may grow further than usual.
 func Main(m *testing.M) {
+	debug.SetGCPercent(400)
 	if !race.Enabled && level.Everyday() {
 		runtime.GOMAXPROCS(1)
 	}

@@ -2,10 +2,12 @@ package bubble_test
 
 import (
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 
@@ -46,5 +48,21 @@ func TestOverlappingBubbles(t *testing.T) {
 	second.Wait()
 	if got := runtime.GOMAXPROCS(0); got != before {
 		t.Errorf("GOMAXPROCS is %d after both bubbles, want %d", got, before)
+	}
+}
+
+func TestJitterRepeats(t *testing.T) {
+	var rolls []string
+	for range 2 {
+		bubble.Test(t, func(*testing.T) {
+			own := backoff.Shared.Suffix()
+			other := make(chan string)
+			go func() { other <- backoff.Shared.Suffix() }()
+			rolls = append(rolls, own, <-other)
+		})
+		backoff.Shared.Suffix() // a roll outside changes nothing
+	}
+	if rolls[0] == rolls[1] || !slices.Equal(rolls[:2], rolls[2:]) {
+		t.Errorf("two bubbles rolled %q, want the same two different numbers in each", rolls)
 	}
 }

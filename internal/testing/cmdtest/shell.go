@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -34,8 +35,26 @@ func New(t *testing.T) *Shell {
 // Migrated is like [New] but creates the tables.
 func Migrated(t *testing.T) *Shell {
 	t.Helper()
+	return MigratedAs(t, "")
+}
+
+// files holds the bytes of a new database by its prefix. A copy costs much less than a migration.
+var files sync.Map
+
+// MigratedAs is like [Migrated], and sets OUTBOX_PREFIX unless prefix is empty.
+func MigratedAs(t *testing.T, prefix string) *Shell {
+	t.Helper()
 	s := New(t)
+	if prefix != "" {
+		s.Env["OUTBOX_PREFIX"] = prefix
+	}
+	path := strings.TrimPrefix(s.Env["OUTBOX_DSN"], "sqlite:")
+	if file, ok := files.Load(prefix); ok {
+		WriteFile(t, path, file.(string))
+		return s
+	}
 	s.OK("", "migrate")
+	files.Store(prefix, ReadFile(t, path))
 	return s
 }
 

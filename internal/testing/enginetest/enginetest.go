@@ -35,7 +35,7 @@ func Main(m *testing.M, e *storetest.Engine) int {
 // EachServer runs test on every server of an engine, in subtests named after the versions.
 func EachServer(t *testing.T, engine string, test func(*testing.T, *containers.Server)) {
 	t.Helper()
-	for _, server := range containers.Servers(t, engine) {
+	for _, server := range optin.Servers(t, engine) {
 		t.Run(server.Version, func(t *testing.T) { test(t, server) })
 	}
 }

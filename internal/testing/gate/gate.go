@@ -1,7 +1,7 @@
 // Package gate says which scenarios of the conformance suite .ci/run runs on which engine.
-// CONTRIBUTING.md shows the same as a table.
 //
-// A scenario runs on all four engines, unless an exception names it.
+// A scenario runs on all four engines, unless an exception names it. No exception for cost may name a scenario about
+// crashes, duplicates, order or the fence.
 package gate
 
 import (
@@ -16,7 +16,7 @@ import (
 var engines = []string{"PostgreSQL", "MySQL", "MariaDB", "SQLite"}
 
 // Decisions lists the scenarios and areas that only test what a relay decides, with statements that other scenarios
-// also send. A scenario about crashes, duplicates, order or the fence never belongs here.
+// also send.
 var Decisions = []string{
 	"Control", "Pace",
 	"Expiry/RacesRetries", "Pause/EndsByItself", "Pause/WholeOutbox", "Purge/OneRelayOfMany",
@@ -29,32 +29,47 @@ var Decisions = []string{
 // Receivers is like Decisions for what a consumer's receivers decide during a recovery, and what their reports prove.
 var Receivers = []string{"CatchUp/AwaitsABusyReceiver", "CatchUp/ConsumerMendsALoss", "Verify/OnItsWayIsNotMissing"}
 
+// Features lists the scenarios and areas that test one feature without a crash. MariaDB gets nearly the same statements as
+// MySQL, and runs them at half the cost, so MySQL leaves them to the long run.
+var Features = []string{
+	"Cancel", "Expiry", "Poll", "Purge", "Routine", "Verify", "Zone",
+	"CatchUp/HoldsTheReceivers", "Log/AdmitsWhatIsPurged", "Log/ClockSetBack", "Log/OutlastsPartitioning",
+	"Operator/AuditKeepsWhatWasDone", "Operator/FindsAndErasesAKey", "Operator/FindsEveryMessage", "Operator/IdleRelaysAreListed",
+	"Operator/LargeRepairsAreExact", "Operator/RepairsMatchAModel", "Operator/ShowsContent", "Operator/ViewsShowWhatIs",
+	"Pause/BacklogIsCheap", "Pause/ConsumersType", "Pause/ConsumersTypeWithSharedTx", "Pause/StopsOnlyItsScope", "Relay/HoldIsCheap",
+	"Subscription/ClockSetBack", "Subscription/DroppedDaysSpareUnread", "Subscription/EachHandlesItsTopics",
+	"Subscription/NoRetentionMissesNothing", "Subscription/OpenProducerDelaysNobody", "Subscription/OutlastsPartitioning",
+	"Subscription/OverrunIsACountedLoss", "Subscription/PurgeAwaitsTheSlowest", "Subscription/RemovedHoldsNothing",
+	"Subscription/StartsLate", "Subscription/UnmarkedPurgeIsALoss",
+}
+
 // An exception names scenarios and areas that run on fewer engines.
 type exception struct {
-	what      string
 	scenarios []string
 	engines   []string
 }
 
 var exceptions = []exception{
-	{"the relay's decisions", Decisions, []string{"SQLite"}},
-	{"the receivers' decisions", Receivers, []string{"SQLite"}},
-	{"need a server", []string{
+	{Decisions, []string{"SQLite"}},
+	{Receivers, []string{"SQLite"}},
+	{Features, []string{"PostgreSQL", "MariaDB", "SQLite"}},
+	{[]string{ // these need a server
 		"Routine", "Zone", "Consumer/LostMachineFreesItsLocks", "Log/OutlastsPartitioning", "Purge/PartitionsLoseNothing",
 		"Relay/ConnectionLost", "Relay/HalfOpenConnection", "Relay/ReadOnlySessionsAreReplaced", "Relay/ServerCrash",
 		"Relay/ServerRestart", "Relay/SilentConnection", "Relay/SlowConnection",
 		"Subscription/OpenProducerDelaysNobody", "Subscription/OutlastsPartitioning",
 	}, []string{"PostgreSQL", "MySQL", "MariaDB"}},
-	{"needs a dump tool, which the backups' tests use on the servers", []string{"Restore"}, []string{"SQLite"}},
-	{"needs two databases, and has tests of its own", []string{"Move"}, nil},
+	{[]string{"Restore"}, []string{"SQLite"}}, // it needs a dump tool, which the backups' tests use on the servers
+	{[]string{"Move"}, nil},                   // it needs two databases, and has tests of its own
 }
 
 // runs reports whether the gate runs a scenario on an engine.
 func runs(engine, scenario string) bool {
 	area, _, _ := strings.Cut(scenario, "/")
 	for _, e := range exceptions {
-		if slices.Contains(e.scenarios, scenario) || slices.Contains(e.scenarios, area) {
-			return slices.Contains(e.engines, engine)
+		named := slices.Contains(e.scenarios, scenario) || slices.Contains(e.scenarios, area)
+		if named && !slices.Contains(e.engines, engine) {
+			return false
 		}
 	}
 	return true

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -27,6 +26,8 @@ func TestCheck(t *testing.T) {
 		{"as listed", "MySQL", map[string]bool{"Relay/ServerCrash": true, "Pace/HoldsOverAllRelays": false}, ""},
 		{"a dropped scenario", "MariaDB", map[string]bool{"Relay/ServerCrash": true, "Lease/CutAtEveryStep": false}, "skipped Lease/CutAtEveryStep"},
 		{"a dropped decision", "SQLite", map[string]bool{"Pace/HoldsOverAllRelays": false}, "skipped Pace/HoldsOverAllRelays"},
+		{"two exceptions", "MySQL", map[string]bool{"Routine/IDs": false, "Log/OutlastsKilledRelays": true}, ""},
+		{"a dropped feature", "MariaDB", map[string]bool{"Routine/IDs": false}, "skipped Routine/IDs"},
 		{"a dropped suite", "MariaDB", nil, "did not run"},
 		{"an outdated exception", "SQLite", map[string]bool{"Relay/ServerCrash": true}, "remove its exception"},
 		{"a misspelt engine", "Postgres", map[string]bool{"Relay/ServerCrash": true}, "no engine"},
@@ -44,29 +45,5 @@ func TestEachEngineHasAStep(t *testing.T) {
 		if !regexp.MustCompile(`(?m)^step .* proving ` + engine + ` `).MatchString(script) {
 			t.Errorf(".ci/run has no step with `proving %s`", engine)
 		}
-	}
-}
-
-func TestContributingHasTheTable(t *testing.T) {
-	row := func(what string, on []string) string {
-		cells := []string{what}
-		for _, engine := range engines {
-			cell := "no"
-			if slices.Contains(on, engine) {
-				cell = "yes"
-			}
-			cells = append(cells, cell)
-		}
-		return "| " + strings.Join(cells, " | ") + " |\n"
-	}
-	rows := []string{
-		"| scenarios | " + strings.Join(engines, " | ") + " |\n|---|---|---|---|---|\n",
-		row("**crashes, duplicates, order, the fence,** and all others not named below", engines),
-	}
-	for _, e := range exceptions {
-		rows = append(rows, row(e.what+": `"+strings.Join(e.scenarios, "`, `")+"`", e.engines))
-	}
-	if table := strings.Join(rows, ""); !strings.Contains(read(t, "CONTRIBUTING.md"), "\n"+table+"\n") {
-		t.Errorf("CONTRIBUTING.md lacks this table:\n%s", table)
 	}
 }

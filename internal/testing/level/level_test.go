@@ -27,18 +27,40 @@ func TestMarks(t *testing.T) {
 	}{
 		{"Gate", level.Gate, map[string]bool{"": true}},
 		{"Long", level.Long, map[string]bool{"": true, "gate": true}},
+		{"Server", level.Server, map[string]bool{"": true, "gate": true}},
 	} {
 		for _, long := range []string{"", "gate", "1"} {
 			for _, full := range []string{"", "1"} {
 				t.Setenv("OUTBOX_LONG", long)
 				t.Setenv("OUTBOX_FULL", full)
-				r := &recorder{TB: t}
-				c.mark(r, "is an example")
+				r := new(recorder)
+				t.Run(c.name, func(t *testing.T) {
+					r.TB = t
+					c.mark(r, "is an example")
+				})
 				if r.skipped != c.skips[long] {
 					t.Errorf("%s with OUTBOX_LONG=%s OUTBOX_FULL=%s: skipped is %t, want %t", c.name, long, full, r.skipped, c.skips[long])
 				}
 			}
 		}
+	}
+}
+
+func TestServerInTheGate(t *testing.T) {
+	t.Setenv("OUTBOX_LONG", "gate")
+	var served []string
+	use := func(t *testing.T) {
+		level.Server(t, "an example")
+		served = append(served, strings.TrimPrefix(t.Name(), "TestServerInTheGate/"))
+	}
+	t.Run("asks", func(t *testing.T) {
+		level.Gate(t, "is an example")
+		use(t)
+		t.Run("child/grandchild", use)
+	})
+	t.Run("asks not", use)
+	if want := []string{"asks", "asks/child/grandchild"}; !slices.Equal(served, want) {
+		t.Errorf("%q got a server, want %q", served, want)
 	}
 }
 

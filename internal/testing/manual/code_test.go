@@ -1,6 +1,8 @@
 package manual_test
 
 import (
+	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -67,35 +69,46 @@ func oneLine(code string) string { return strings.Join(strings.Fields(code), " "
 
 func isProgram(code string) bool { return strings.HasPrefix(code, "package main\n") }
 
+// An overlay puts the programs inside the module, so that one go command resolves their imports.
 func TestDocumentedProgramsCompile(t *testing.T) {
-	checkPrograms(t, "list", "-export") // compiles without linking
+	args := []string{"list", "-export", "-overlay", filepath.Join(t.TempDir(), "overlay.json")} // compiles without linking
+	replace := make(map[string]string)
+	for name, file := range programs(t) {
+		args, replace[name+"/main.go"] = append(args, "./"+name), file
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": replace})
+	succeed(t, err)
+	succeed(t, os.WriteFile(args[3], overlay, 0o600))
+	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
+		t.Errorf("go list: %v\n%s", err, out)
+	}
 }
 
 func TestDocumentedProgramsPassVet(t *testing.T) {
 	level.Long(t, "analyzes every dependency")
 	t.Setenv("GOFLAGS", "") // with -race, vet would analyze every dependency again
-	checkPrograms(t, "vet")
+	for name, file := range programs(t) {
+		if out, err := exec.CommandContext(t.Context(), "go", "vet", file).CombinedOutput(); err != nil {
+			t.Errorf("%s: go vet: %v\n%s", name, err, out)
+		}
+	}
 }
 
-// checkPrograms runs the go command on each of the manual's programs. The command runs inside the module,
-// so a program's imports resolve although its file is elsewhere.
-func checkPrograms(t *testing.T, args ...string) {
+// programs writes each of the manual's programs to a file. It returns the files by a name, which is the page's with a number.
+func programs(t *testing.T) map[string]string {
 	inDocs(t)
-	programs := 0
+	written := make(map[string]string)
 	for _, page := range files(t, ".", ".md") {
-		for _, code := range blocks(document(t, page), "go") {
-			if !isProgram(code) {
-				continue
-			}
-			programs++
-			file := filepath.Join(t.TempDir(), "main.go")
-			succeed(t, os.WriteFile(file, []byte(code), 0o600))
-			if out, err := exec.CommandContext(t.Context(), "go", append(args, file)...).CombinedOutput(); err != nil {
-				t.Errorf("%s: go %s: %v\n%s", page, args[0], err, out)
+		for i, code := range blocks(document(t, page), "go") {
+			if isProgram(code) {
+				file := filepath.Join(t.TempDir(), "main.go")
+				succeed(t, os.WriteFile(file, []byte(code), 0o600))
+				written[fmt.Sprint(filepath.ToSlash(page), "-", i+1)] = file
 			}
 		}
 	}
-	if programs == 0 {
+	if len(written) == 0 {
 		t.Error("the manual has no program")
 	}
+	return written
 }

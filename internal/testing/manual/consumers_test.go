@@ -15,10 +15,10 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/postgres"
 )
 
@@ -90,7 +90,7 @@ func TestConsumerTakesABacklog(t *testing.T) {
 // consumerSchema returns a fresh schema on one PostgreSQL server.
 func consumerSchema(t *testing.T) (db *sql.DB, dsn string) {
 	t.Helper()
-	u, err := url.Parse(containers.Servers(t, "postgres")[0].DSN)
+	u, err := url.Parse(optin.Servers(t, "postgres")[0].DSN)
 	if err != nil {
 		t.Fatal(err)
 	}

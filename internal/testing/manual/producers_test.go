@@ -18,8 +18,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/postgres"
@@ -75,7 +75,7 @@ func everywhere(t *testing.T, test func(t *testing.T, db *sql.DB, d dialect.Dial
 	t.Helper()
 	t.Run("sqlite", func(t *testing.T) { test(t, openSQLite(t), sqlite.New()) })
 	t.Run("postgres", func(t *testing.T) {
-		for _, server := range containers.Servers(t, "postgres") {
+		for _, server := range optin.Servers(t, "postgres") {
 			t.Run(server.Version, func(t *testing.T) {
 				owner, err := postgres.Open(server.DSN)
 				if err != nil {
@@ -109,7 +109,7 @@ func everywhere(t *testing.T, test func(t *testing.T, db *sql.DB, d dialect.Dial
 	})
 	for _, engine := range []string{"mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
+			for _, server := range optin.Servers(t, engine) {
 				t.Run(server.Version, func(t *testing.T) {
 					owner, err := mysql.Open(server.DSN)
 					if err != nil {

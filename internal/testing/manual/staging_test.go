@@ -12,10 +12,10 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/level"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/standin/ora"
 	"github.com/outbox-suite/outbox/internal/testing/standin/tds"
 	"github.com/outbox-suite/outbox/oracle"
@@ -111,7 +111,7 @@ func onStandIns(t *testing.T, test func(t *testing.T, db *sql.DB, d dialect.Dial
 	on := func(d dialect.Dialect, open func(string) (*sql.DB, error), start func(context.Context, string) (standIn, error)) {
 		t.Run(d.Name(), func(t *testing.T) {
 			level.Long(t, "runs on the stand-in, which rewrites each statement")
-			server, err := start(context.Background(), containers.Servers(t, "postgres")[0].DSN)
+			server, err := start(context.Background(), optin.Servers(t, "postgres")[0].DSN)
 			succeed(t, err)
 			defer func() { succeed(t, server.Close(context.Background())) }()
 			db, err := open(server.DSN())

@@ -1,4 +1,4 @@
-// Package optin makes this project's tests start containers only on request. The images take many gigabytes, and
+// Package optin makes this project's tests use servers only on request. The images take many gigabytes, and
 // SQL Server's needs the user's consent to a licence.
 package optin
 
@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // Main is like [containers.Main], but the tests get only the containers that OUTBOX_TEST_CONTAINERS names.
@@ -19,4 +20,11 @@ func Main(m *testing.M) int {
 		}
 	}
 	return containers.Main(m)
+}
+
+// Servers is like [containers.Servers], but first calls [level.Server].
+func Servers(tb testing.TB, engine string) []*containers.Server {
+	tb.Helper()
+	level.Server(tb, engine)
+	return containers.Servers(tb, engine)
 }

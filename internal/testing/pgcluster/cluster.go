@@ -38,7 +38,7 @@ func Follower(t *testing.T, primary string) string {
 
 func start(t *testing.T, standby bool, primary string) string {
 	t.Helper()
-	level.Gate(t, "starts a PostgreSQL of its own")
+	level.Server(t, "a PostgreSQL of its own")
 	must := func(err error) {
 		if err != nil {
 			t.Fatal(err)

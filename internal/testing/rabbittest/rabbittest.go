@@ -32,7 +32,7 @@ type Server struct{ *dockertest.Container }
 // /etc/rabbitmq, by name. The caller must remove the server.
 func Launch(tb testing.TB, files map[string]string) *Server {
 	tb.Helper()
-	level.Gate(tb, "starts RabbitMQ")
+	level.Server(tb, "RabbitMQ")
 	const env = "OUTBOX_IMAGE_RABBITMQ_4"
 	image := os.Getenv(env)
 	if image == "" {

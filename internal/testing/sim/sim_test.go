@@ -90,7 +90,7 @@ func TestFreshSeeds(t *testing.T) {
 
 // A seed repeats its run exactly: the same relays try the same messages at the same times.
 func TestSeedRepeats(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range uint64(level.Load(8, 2)) {
 		seed += seed % 2 * firstControlled
 		if first, second := run(t, seed), run(t, seed); !slices.Equal(first, second) {
 			i := 0

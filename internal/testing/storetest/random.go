@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/harness/scenario"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
@@ -22,10 +21,7 @@ type history struct {
 // testHistory checks after each random step that the invariant holds, and that no message is lost or
 // duplicated. No message may overtake a waiting one of its key. OUTBOX_SEED repeats a history.
 func testHistory(f *Fixture) {
-	seed, err := scenario.Seed()
-	f.OK(err)
-	f.Logf("OUTBOX_SEED=%d", seed)
-	h := history{Fixture: f, r: rand.New(rand.NewPCG(seed, 0)), keys: []string{Key(0), Key(1), ""}}
+	h := history{Fixture: f, r: level.Rand(f), keys: []string{Key(0), Key(1), ""}}
 	for i := 0; len(h.keys) < 4; i++ {
 		if m := Message("", fmt.Sprint(i)); m.Lane == 2 {
 			h.keys = append(h.keys, m.Key.V)

@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/await"
@@ -193,7 +192,7 @@ func onEach(t *testing.T, test func(t *testing.T, e engine, dsn string)) {
 				test(t, e, "")
 				return
 			}
-			for _, server := range containers.Servers(t, e.name) {
+			for _, server := range optin.Servers(t, e.name) {
 				t.Run(server.Version, func(t *testing.T) { test(t, e, server.DSN) })
 			}
 		})
@@ -238,6 +237,7 @@ func fromEachSchema(t *testing.T, test func(t *testing.T, e engine, server strin
 // TestUpgradeUnderLoad brings each version to the newest while producers work. A relay and a consumer refuse to start
 // before that. Afterwards no message is lost, duplicated or out of order, and the tables equal those of a new schema.
 func TestUpgradeUnderLoad(t *testing.T) {
+	level.Gate(t, "upgrades a schema on each engine")
 	fromEachSchema(t, func(t *testing.T, e engine, server string, version int) {
 		ctx := t.Context()
 		db, _ := e.database(t, server)

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/postgres/tail"
@@ -27,7 +27,7 @@ import (
 // server has pg_stat_statements, and CPU time if the server is local. Set the number of
 // messages with -benchtime, for example 5000x.
 func BenchmarkLatency(b *testing.B) {
-	server := containers.Servers(b, "postgres")[0]
+	server := optin.Servers(b, "postgres")[0]
 	for _, rate := range []int{10, 100, 500} {
 		for _, mode := range []string{"polling", "waking", "listening", "tailing"} {
 			b.Run(fmt.Sprintf("rate=%d/%s", rate, mode), func(b *testing.B) { measure(b, server.DSN, rate, mode) })

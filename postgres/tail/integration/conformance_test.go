@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/conformance"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/postgres/tail"
@@ -34,7 +34,7 @@ var affected = []string{
 
 // TestConformance runs scenarios with a tail as each relay's only waker.
 func TestConformance(t *testing.T) {
-	servers := containers.Servers(t, "postgres")
+	servers := optin.Servers(t, "postgres")
 	server := servers[len(servers)-1] // prefer one that can be restarted
 	owner, err := postgres.Open(server.DSN)
 	if err != nil {

@@ -53,7 +53,7 @@ var script = ciscript.New("artemis", "jars")
 // Start skips the test without a JDK and Maven, and unless slow tests run.
 func Start(tb testing.TB, properties ...string) *Server {
 	tb.Helper()
-	level.Gate(tb, "starts Artemis")
+	level.Server(tb, "Artemis")
 	for _, name := range []string{"java", "javac", "mvn"} {
 		if _, err := exec.LookPath(name); err != nil {
 			need.Missing(tb, "artemis", err)

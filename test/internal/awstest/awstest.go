@@ -142,7 +142,7 @@ type Server struct {
 // Start starts a server, which ends with the test. It skips the test without Python, and unless slow tests run.
 func Start(tb testing.TB) *Server {
 	tb.Helper()
-	level.Gate(tb, "starts moto")
+	level.Server(tb, "moto")
 	pythontest.Require(tb, "moto")
 	path := script(tb)
 	port := freeport.For(tb)

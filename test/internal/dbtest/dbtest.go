@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/postgres"
 )
@@ -49,7 +49,7 @@ func New(t *testing.T, engine, server string) Database {
 func Each(t *testing.T, test func(*testing.T, Database)) {
 	for _, engine := range []string{"postgres", "mysql"} {
 		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
+			for _, server := range optin.Servers(t, engine) {
 				t.Run(server.Version, func(t *testing.T) { test(t, New(t, engine, server.DSN)) })
 			}
 		})

@@ -20,7 +20,7 @@ const patience = 15 * time.Minute
 // Require skips the test unless slow tests run, and Maven and a JDK are installed.
 func Require(tb testing.TB) {
 	tb.Helper()
-	level.Gate(tb, "starts Java")
+	level.Server(tb, "Java")
 	for _, name := range []string{"java", "javac", "mvn"} {
 		if _, err := exec.LookPath(name); err != nil {
 			need.Missing(tb, "java", err)

@@ -35,7 +35,7 @@ type Endpoint string
 // Emulator skips the test without the jar or Java, and unless slow tests run.
 func Emulator(tb testing.TB) Endpoint {
 	tb.Helper()
-	level.Gate(tb, "starts Pub/Sub's emulator")
+	level.Server(tb, "Pub/Sub's emulator")
 	jar := os.Getenv("OUTBOX_TEST_PUBSUB_EMULATOR")
 	if usual, _ := filepath.Glob(usualJars); jar == "" && len(usual) > 0 {
 		jar = usual[len(usual)-1]

@@ -18,7 +18,6 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/operators/readiness"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
@@ -209,7 +208,7 @@ func TestPulse(t *testing.T) {
 func TestMain(m *testing.M) { os.Exit(optin.Main(m)) }
 
 func TestServersTimeoutIsNoOutage(t *testing.T) {
-	for _, server := range containers.Servers(t, "postgres") {
+	for _, server := range optin.Servers(t, "postgres") {
 		ctx, cfg := t.Context(), outbox.Config{Schema: "s" + strings.ToLower(rand.Text()[:10])}
 		open := func(option string) *outbox.Outbox {
 			d, db, err := database.Reopen(server.DSN + option)
