@@ -23,8 +23,8 @@ pass_of() {
 		[[ $word != . && $word != ./* ]] || packages+=($word)
 	done
 	hash=$({
-		printf '%s\n' "$@" "${LONG:-}" "${OUTBOX_FULL:-}" "${OUTBOX_SEED:-}" "${OUTBOX_SIM:-}" "${KAFKA_VERSION:-}" "${OUTBOX_REQUIRE:-}" &&
-			declare -f && go version && input_files "${packages[@]}"
+		printf '%s\n' "$@" "${LONG:-}" "${OUTBOX_FULL:-}" "${OUTBOX_SEED:-}" "${OUTBOX_SIM:-}" "${RACE:-}" "${KAFKA_VERSION:-}" "${OUTBOX_REQUIRE:-}" &&
+			declare -f && go env GOVERSION GOFLAGS && input_files "${packages[@]}"
 	} | sha256sum) || return
 	echo "$(record "$1").${hash:0:16}.passed"
 }

@@ -111,7 +111,7 @@ cost_line() {
 	printf '%7s %12s %7s  %s
 ' "$1" "${before:--}" "$2" "$3"
 	printf '%s	%s
-' "$1" "$3" >>"$results/cpu.txt"
+' "$1" "$3" >>"$tmp/cpu.txt"
 }
 
 report_costs() {

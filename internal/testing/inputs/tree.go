@@ -16,7 +16,7 @@ import (
 // This file decides which files are inputs. A needless input only repeats a step, but a missing one would hide a
 // failure. So every file is an input, except these:
 //
-//   - other packages' tests, unless the tests name the file, or search by the extension alone;
+//   - other packages' tests, unless the tests name the file, or search by a suffix alone;
 //   - other Go code that the tests do not link, unless they do the same, use a pattern of Go files, or can build a program;
 //   - pages outside the linked packages, unless the tests have the end of the page's name;
 //   - the lists of steps, unless the tests name the folder .ci. The scripts hash a step's own command.
@@ -51,11 +51,13 @@ func (t tree) inputs(packages []string) ([]string, error) {
 	}
 	sources, pages := r.matches(sourceName), r.matches(pageEnding)
 	builds := r.says("go", "make", "bash", "sh", "git", "docker") || r.mentions("Dockerfile") || r.mentions("*.go")
+	// After a pattern, the suffix of tests only serves to leave them out.
+	searches := r.says(".go") || r.says("_test.go") && !r.mentions("*.go")
 	readsScripts := r.mentions(".ci")
 	return slices.DeleteFunc(all, func(name string) bool {
 		folder := path.Dir(name)
 		switch {
-		case slices.Contains(sources, path.Base(name)), r.says(".go") && path.Ext(name) == ".go", strings.Contains(name, "testdata/"):
+		case slices.Contains(sources, path.Base(name)), searches && path.Ext(name) == ".go", strings.Contains(name, "testdata/"):
 			return false
 		case strings.HasSuffix(name, "_test.go"):
 			return !r.tested[folder]
