@@ -107,26 +107,23 @@ stop_steps() {
 # cost_line CPU SECONDS NAME: prints a step's times beside those of the last release, and keeps them for the next.
 cost_line() {
 	local before
-	before=$(awk -F '	' -v name="$3" '$2 == name { print $1 }' "$released")
-	printf '%7s %12s %7s  %s
-' "$1" "${before:--}" "$2" "$3"
-	printf '%s	%s
-' "$1" "$3" >>"$tmp/cpu.txt"
+	before=$(awk -F '\t' -v name="$3" '$2 == name { print $1 }' "$released")
+	printf '%7s %19s %7s  %s\n' "$1" "${before:--}" "$2" "$3"
+	printf '%s\t%s\n' "$1" "$3" >>"$tmp/cpu.txt"
 }
 
 report_costs() {
 	local n
 	say "costs in seconds"
-	: >"$results/cpu.txt"
-	printf '%7s %12s %7s
-' CPU "last release" elapsed
+	printf '%7s %19s %7s\n' CPU "CPU at last release" elapsed
 	for n in "${!names[@]}"; do
 		cost_line "$(cpu_seconds "$n")" "$(cat "$tmp/$n.time")" "${names[n]}"
 	done | sort --numeric-sort --reverse
 	cost_line "$(cpu_seconds preparation)" - "compiling and downloads"
 	cost_line "$(cpu_seconds docker)" - "Docker"
 	if ((${#names[@]} == ${#files[@]})); then
-		cost_line "$(cpu_seconds)" "$SECONDS" "the whole run"
+		cost_line "$(cpu_seconds)" "$SECONDS" "all steps"
+		mv "$tmp/cpu.txt" "$results"
 	else
 		cost_line "$(cpu_seconds)" "$SECONDS" "these steps"
 	fi

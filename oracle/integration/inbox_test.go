@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // TestBatchCost runs in the gate, unlike TestStore.
 func TestBatchCost(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t).DSN())
 	f.Migrate()
 	f.CheckBatchCost()

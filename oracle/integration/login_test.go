@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 )
 
 // TestRotation changes a password while a pool opens a connection for each use.
 func TestRotation(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t).DSN())
 	u := dsns.Parse(f.DSN)
 	u.User = url.User("rotated")

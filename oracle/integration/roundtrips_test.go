@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // TestRoundTrips counts the calls that go-ora makes for a batch. The manual's page on Oracle has these figures.
 func TestRoundTrips(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	server := standIn(t)
 	f := unmigrated(t, server.DSN())
 	f.Migrate()

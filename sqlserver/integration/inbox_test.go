@@ -11,12 +11,14 @@ import (
 
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 // TestBatchCost runs in the gate, unlike TestStore.
 func TestBatchCost(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	f.Migrate()
 	f.CheckBatchCost()
@@ -24,6 +26,7 @@ func TestBatchCost(t *testing.T) {
 
 // TestOpenRows runs in the gate too, because the driver hangs if a statement follows open rows.
 func TestOpenRows(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	f.Migrate()
 	f.CheckOpenRows()
@@ -32,6 +35,7 @@ func TestOpenRows(t *testing.T) {
 // A relay shares transactions only if the handler is quick, so this test makes the batch itself.
 // It runs in the gate, because a new version of the driver may lack the field that shows open rows.
 func TestSharedTransactionStopsAtOpenRows(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	f.Migrate()
 	c := f.Consumer(f.Box(f.DB), consumer.Config{Handlers: consumer.Settings{ShareTx: true}})
@@ -56,6 +60,7 @@ func TestSharedTransactionStopsAtOpenRows(t *testing.T) {
 }
 
 func TestSecondHandlerDoesNotFollowOpenRows(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	f.Migrate()
 	c := f.Consumer(f.Box(f.DB), consumer.Config{Handlers: consumer.Settings{MaxAttempts: 1}})

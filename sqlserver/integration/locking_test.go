@@ -15,11 +15,13 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // TestNewDatabase runs on a stand-in whose snapshot settings are OFF. A read that waits fails with a lock timeout.
 func TestNewDatabase(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	for name, test := range map[string]func(*fixture){
 		"StandIn":          (*fixture).meetWrites,
 		"OpenProducer":     (*fixture).readBesideProducer,
@@ -58,6 +60,7 @@ func TestMutantsNewDatabase(t *testing.T) {
 }
 
 func TestNewDatabaseReport(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standInWith(t, "OFF"))
 	before := f.Count(`SELECT COUNT(*) FROM sys.tables`)
 	report, err := conformance.Check(t.Context(), target(t, f.database), conformance.Options{

@@ -7,11 +7,13 @@ import (
 	"github.com/outbox-suite/outbox"
 	engines "github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/operators/donelog"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // With snapshots, the stand-in ignores READPAST. So Log/AwaitsLateSettles finds that hint only on a server.
 func TestLogSkipsNoLockedRow(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	f.Migrate()
 	m := storetest.Message("a", storetest.Key(0))

@@ -14,6 +14,7 @@ import (
 
 // TestRotation changes a password and a token while a pool opens a connection for each use.
 func TestRotation(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	d := standIn(t)
 	t.Setenv("GODEBUG", "x509negativeserial=1")
 	u, err := url.Parse(d.dsn)
@@ -47,6 +48,7 @@ func encrypted(dsn string) string {
 // TestNegativeSerial checks that the error for a certificate with a negative serial number names a
 // remedy that works.
 func TestNegativeSerial(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	t.Setenv("GODEBUG", "x509negativeserial=0")
 	db := f.Open(encrypted(f.DSN))

@@ -32,6 +32,7 @@ func TestSwitchover(t *testing.T) {
 }
 
 func TestOnlyUnwantedSecondariesExpire(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	for name, db := range map[string]*sql.DB{"primary": f.Single(), "chosen secondary": f.Single("ApplicationIntent", "ReadOnly")} {
 		f.OK(db.PingContext(t.Context()))

@@ -83,6 +83,7 @@ func (f *fixture) watch() (executed func() []string) {
 // TestEveryStatementRuns fails if a statement of the dialect is never executed. The
 // helpers it calls check what each statement does.
 func TestEveryStatementRuns(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	executed := f.watch()
 	f.Migrate()
@@ -120,6 +121,7 @@ func TestEveryStatementRuns(t *testing.T) {
 // TestStandInRefuses checks that the stand-in refuses what SQL Server refuses, even where
 // PostgreSQL would accept it.
 func TestStandInRefuses(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	f.Migrate()
 	for _, c := range []struct {
@@ -152,6 +154,7 @@ func TestStandInRefuses(t *testing.T) {
 }
 
 func TestReadsRefuseSecondary(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	f.Migrate()
 	f.CheckReadsRefuse(f.Open(with(f.DSN, "ApplicationIntent", "ReadOnly")), "without ApplicationIntent=ReadOnly")
@@ -159,6 +162,7 @@ func TestReadsRefuseSecondary(t *testing.T) {
 
 // TestMigrateOnSecondary uses the stand-in, because a real secondary needs a cluster.
 func TestMigrateOnSecondary(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	_, err := f.Store.Migrate(t.Context(), f.Open(with(f.DSN, "ApplicationIntent", "ReadOnly")))
 	f.Says(err, "migrate on the primary")
@@ -166,6 +170,7 @@ func TestMigrateOnSecondary(t *testing.T) {
 }
 
 func TestKeyStatements(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	f.Migrate()
 	t.Chdir("..") // the grammar check reads the engine's testdata
@@ -174,6 +179,7 @@ func TestKeyStatements(t *testing.T) {
 
 // TestBuiltStatements records the statements that are built as they are needed, for the grammar check.
 func TestBuiltStatements(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	for file, record := range map[string]func(*fixture, func() []string) string{
 		"move.sql":   (*fixture).MoveStatements,
 		"probe.sql":  (*fixture).ProbeStatements,

@@ -10,11 +10,13 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
 // TestUnreadRows checks the limit that the manual states under "Unread rows", and both remedies.
 func TestUnreadRows(t *testing.T) {
+	level.Gate(t, "is quick on the stand-in")
 	f := unmigrated(t, standIn(t))
 	f.Migrate()
 	connector, err := mssql.NewConnector(f.dsn)

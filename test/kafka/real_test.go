@@ -25,6 +25,7 @@ import (
 
 // TestKafka runs the publishers' suite on Apache Kafka.
 func TestKafka(t *testing.T) {
+	level.Gate(t, "tests Kafka's main promises")
 	t.Parallel()
 	b := kafkatest.Start(t)
 	runPublishers(t, b.Address, b)
@@ -38,6 +39,7 @@ func TestKafka(t *testing.T) {
 
 // TestKafkaSource has its own broker, so that it need not wait for TestKafka.
 func TestKafkaSource(t *testing.T) {
+	level.Gate(t, "tests Kafka's main promises")
 	t.Parallel()
 	b := kafkatest.Start(t)
 	runSources(t, b.Address, b)

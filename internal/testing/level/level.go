@@ -23,8 +23,6 @@ import (
 // IsLong reports whether all tests run.
 func IsLong() bool { return os.Getenv("OUTBOX_LONG") == "1" }
 
-const remedy = "; set OUTBOX_LONG=1 to run it"
-
 // inGate holds the names of the running tests that have called [Gate].
 var inGate sync.Map
 
@@ -32,7 +30,7 @@ var inGate sync.Map
 func Gate(tb testing.TB, why string) {
 	tb.Helper()
 	if Everyday() {
-		tb.Skip("a test of the gate: " + why + remedy)
+		tb.Skip("a test of the gate: " + why + "; set OUTBOX_LONG=gate to run it")
 	}
 	inGate.Store(tb.Name(), true)
 	tb.Cleanup(func() { inGate.Delete(tb.Name()) })
@@ -45,7 +43,7 @@ func Everyday() bool { return !IsLong() && os.Getenv("OUTBOX_LONG") != "gate" }
 func Long(tb testing.TB, why string) {
 	tb.Helper()
 	if !IsLong() {
-		tb.Skip("a test of the long run: " + why + remedy)
+		tb.Skip("a test of the long run: " + why + "; set OUTBOX_LONG=1 to run it")
 	}
 }
 
