@@ -128,6 +128,7 @@ func TestErrorSaysWhatItCosts(t *testing.T) {
 
 // A type that is slow or fails delays no other type of its topic, however many of its messages are ahead.
 func TestSickTypeDelaysNoOther(t *testing.T) {
+	level.Long(t, "measures the pace under a large load")
 	for name, a := range map[string]answer{
 		"hangs": hang, "is slow": taking(5 * time.Second), "is unavailable": always(errAway),
 		"asks for a pause": always(relay.Unavailable(relay.RetryAfter(errors.New("429"), time.Hour))),

@@ -246,6 +246,7 @@ func TestPaceIsReachedAndKept(t *testing.T) {
 		ordered      bool
 	}{{50, 1, 0, false}, {50, 3, 40, true}, {50, 2, 1, false}, {50, 1, 1, true}, {7, 3, 0, false}, {0.2, 3, 5, false}} {
 		t.Run(fmt.Sprintf("%+v", p), func(t *testing.T) {
+			level.LongUnless(t, p.relays == 3)
 			withControls(t, 4, func(t *testing.T, c *controlled) {
 				c.must(c.op.Pace(t.Context(), payments, p.rate))
 				backlog := level.Size(1500, 100+int(22*p.rate))

@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -147,6 +148,7 @@ func TestInboxIsPurgedAfterItsGrace(t *testing.T) {
 
 // A consumer sets no age of its own by default.
 func TestInboxPurgeFollowsTheStoredAge(t *testing.T) {
+	level.Long(t, "polls for hours of virtual time")
 	bubble.Test(t, func(t *testing.T) {
 		s, o := openTended(t)
 		want := func(own, want time.Duration) {

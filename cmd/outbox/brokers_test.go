@@ -35,6 +35,7 @@ func newTarget(t *testing.T, s *cmdtest.Shell) string {
 }
 
 func TestStrayRelayIsRefused(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	const cause = `the relay "real" publishes to file, and this one to stdout`
 	for _, inShop := range []string{"real", "stray", "neither"} {
 		t.Run(inShop+" is in a shop", func(t *testing.T) {
@@ -67,6 +68,7 @@ func TestStrayRelayIsRefused(t *testing.T) {
 }
 
 func TestSecondTargetIsRefused(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	t.Parallel()
 	s := cmdtest.Migrated(t)
 	billing, other := newTarget(t, s), newTarget(t, s)

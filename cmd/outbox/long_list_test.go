@@ -89,11 +89,11 @@ func TestListsHoldFewPayloads(t *testing.T) {
 }
 
 func TestLongLists(t *testing.T) {
+	level.Long(t, "prints long lists many times")
 	const n = 300
 	s, shop := withLongLists(t, n, 2000)
 
 	t.Run("are printed like short ones", func(t *testing.T) {
-		level.Long(t, "prints each long list twice")
 		s := cmdtest.With(t, s.Env)
 		for line, times := range longLists {
 			for _, where := range [][]string{nil, {"--config", shop}} {

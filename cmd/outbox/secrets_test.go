@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -99,6 +100,7 @@ func TestNoSecretIsShown(t *testing.T) {
 		"OraclePort":        "oracle://app:" + marker + "@127.0.0.1:port/shop",
 	} {
 		t.Run(name, func(t *testing.T) {
+			level.LongUnless(t, slices.Contains([]string{"NoScheme", "PostgresClosed", "MySQLOption", "SQLServerPassword", "PairsOpenQuote", "OraclePort"}, name))
 			t.Parallel()
 			quietOn(t, dsn)
 		})
@@ -224,6 +226,7 @@ func TestUnescapedPasswordIsNotShown(t *testing.T) {
 	}
 	for char := range strings.SplitSeq("@ / # ? : % & = + \\ [ ] ; , ' \" `", " ") {
 		t.Run(char, func(t *testing.T) {
+			level.LongUnless(t, strings.Contains("@/#?%", char))
 			t.Parallel()
 			s := cmdtest.Migrated(t)
 			for _, password := range passwords(char) {

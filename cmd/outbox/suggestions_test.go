@@ -69,12 +69,12 @@ func hintModes(t *testing.T, dsn, file string) map[string]*hintMode {
 	}
 }
 
-// usualModes returns the two modes with flags, which a suggestion must repeat. The long run has all.
+// usualModes returns only the mode in which a suggestion must repeat the most flags, except in the long run.
 func usualModes(modes map[string]*hintMode) map[string]*hintMode {
 	if level.IsLong() {
 		return modes
 	}
-	return map[string]*hintMode{"--dsn": modes["--dsn"], "--config": modes["--config"]}
+	return map[string]*hintMode{"--config": modes["--config"]}
 }
 
 // awkwardModes changes to a folder with an awkward name, and returns modes with paths relative to it.
@@ -429,6 +429,7 @@ func suggestionsInSource(t *testing.T) (fixed, built map[string]string) {
 
 // The advice to migrate creates the outbox that was missing.
 func TestSuggestedMigrationRuns(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	for name, m := range awkwardModes(t) {
 		for _, hasFile := range []bool{false, true} {
 			_ = os.Remove("o.db") // it may be missing

@@ -63,6 +63,7 @@ func TestVerify(t *testing.T) {
 }
 
 func TestVerifyFiltersAndVerdicts(t *testing.T) {
+	level.Long(t, "runs many commands in one story")
 	t.Parallel()
 	g := newGap(t, cmdtest.Migrated(t), newBilling(t), "orders")
 	g.handles("a1 a3 b1")

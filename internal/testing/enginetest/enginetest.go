@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/harness/scenario"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/gate"
 	"github.com/outbox-suite/outbox/internal/testing/level"
@@ -40,11 +41,13 @@ func EachServer(t *testing.T, engine string, test func(*testing.T, *containers.S
 	}
 }
 
-// Conformance runs the conformance suite on a server. Only the long run includes [gate.Decisions] and [gate.Receivers].
+// Conformance runs the conformance suite on a server. With -short, and in the gate, it leaves out [gate.Decisions] and [gate.Receivers].
 func Conformance(t *testing.T, target conformance.Target) {
 	t.Helper()
-	level.LongScenarios(t, "tests only the relay's decisions, and the gate runs it on SQLite", gate.Decisions...)
-	level.LongScenarios(t, "tests only the receivers' decisions, and the gate runs it on SQLite", gate.Receivers...)
+	decisions := slices.Concat(gate.Decisions, gate.Receivers)
+	if testing.Short() || !level.IsLong() {
+		scenario.Omit(t, "tests only what a relay or a receiver decides, and SQLite has it in every gate", decisions...)
+	}
 	conformance.Run(t, target)
 }
 

@@ -24,12 +24,12 @@ func source(words ...string) file {
 // sample returns a repository in which the test of relay has the given words.
 func sample(words ...string) tree {
 	return tree{
-		"go.mod": {}, "README.md": {}, "docs/relay.md": {}, ".ci/long": {}, ".ci/tests.sh": {},
-		"outbox.go": source("/dialect", "see docs/relay.md"), "outbox_test.go": source("/kafka", "go"),
+		"go.mod": {}, "README.md": {}, "book/relay.md": {}, ".ci/long": {}, ".ci/tests.sh": {},
+		"outbox.go": source("/dialect", "see book/relay.md"), "outbox_test.go": source("/kafka", "go"),
 		"dialect/dialect.go": source(), "dialect/help/usage.md": {},
 		"relay/relay.go": source("/"), "relay/relay_test.go": source(words...),
 		"kafka/kafka.go": source("/"), "kafka/kafka_test.go": source(), "kafka/testdata/server.go": source(),
-		"internal/testing/page/page.go": source("../docs/relay.md"),
+		"internal/testing/page/page.go": source("../book/relay.md"),
 		"peers/go.mod":                  {}, "peers/loop/loop_test.go": source("/kafka"),
 	}
 }
@@ -44,7 +44,7 @@ func TestInputs(t *testing.T) {
 		{"a plain test", "./relay", "", ofRelay},
 		{"a test's import", "./relay", "/kafka", ofRelay + "kafka/kafka.go"},
 		{"a named page", "./relay", "../README.md", ofRelay + "README.md"},
-		{"a helper's page", "./relay", "/internal/testing/page", ofRelay + "internal/testing/page/page.go docs/relay.md"},
+		{"a helper's page", "./relay", "/internal/testing/page", ofRelay + "internal/testing/page/page.go book/relay.md"},
 		{"a named test", "./relay", "../kafka/kafka_test.go", ofRelay + "kafka/kafka_test.go"},
 		{"a named script", "./relay", "../.ci/", ofRelay + ".ci/long"},
 		{"a build", "./relay", "go build", ofRelay + "kafka/kafka.go internal/testing/page/page.go"},
@@ -52,8 +52,8 @@ func TestInputs(t *testing.T) {
 		{"a pattern of code", "./relay", "../*.go _test.go", ofRelay + "kafka/kafka.go internal/testing/page/page.go"},
 		{"a search for code", "./relay", ".go", ofRelay + "kafka/kafka.go internal/testing/page/page.go kafka/kafka_test.go outbox_test.go peers/loop/loop_test.go"},
 		{"a search for tests", "./relay", "_test.go", ofRelay + "kafka/kafka.go internal/testing/page/page.go kafka/kafka_test.go outbox_test.go peers/loop/loop_test.go"},
-		{"a computed page", "./relay", "%s.md", ofRelay + "README.md docs/relay.md"},
-		{"a pattern of pages", "./relay", "docs/*.md", ofRelay + "README.md docs/relay.md"},
+		{"a computed page", "./relay", "%s.md", ofRelay + "README.md book/relay.md"},
+		{"a pattern of pages", "./relay", "book/*.md", ofRelay + "README.md book/relay.md"},
 		{"a file of its own", "./relay", "report.md", ofRelay},
 		{"another module", "./peers", "", always + "peers/loop/loop_test.go kafka/kafka.go"},
 		{"several packages", "./relay ./kafka/...", "", ofRelay + "kafka/kafka.go kafka/kafka_test.go"},

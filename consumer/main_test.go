@@ -1,0 +1,9 @@
+package consumer_test
+
+import (
+	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
+)
+
+func TestMain(m *testing.M) { bubble.Main(m) }
