@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -24,6 +25,7 @@ func TestEarlyMessagesWait(t *testing.T) {
 }
 
 func TestMissingRevision(t *testing.T) {
+	level.Large(t)
 	for name, c := range map[string]struct {
 		remedy func(f *fixture)
 		want   string

@@ -176,6 +176,7 @@ func TestCatchUpNeverLetsAKeyGoBack(t *testing.T) {
 }
 
 func TestCatchUpSeesEveryNewerMessage(t *testing.T) {
+	level.Large(t)
 	for name, newer := range map[string]func(p *shipper) []receive.Delivery{
 		"not settled yet": func(p *shipper) []receive.Delivery { return p.enqueue("steps", "k") },
 		"in another topic": func(p *shipper) []receive.Delivery {
@@ -260,6 +261,7 @@ func (f *fixture) wantRefusal(from *shipper, opts receive.CatchUpOptions, want s
 }
 
 func TestCatchUpReachesBeforeTheFirstRunOnlyIfAsked(t *testing.T) {
+	level.Large(t)
 	for name, c := range map[string]struct {
 		waiting int64         // at the broker
 		back    time.Duration // from the first run to the span's beginning

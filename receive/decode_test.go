@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -29,6 +30,7 @@ func foreign(more ...string) []cloudevents.Attribute {
 }
 
 func TestDecode(t *testing.T) {
+	level.Large(t)
 	const foreignID = "cd4365dc-bc5b-57bd-a72b-5492df1b809a"
 	const json = `{"specversion":"1.0","id":"1","source":"/shop","type":"paid",`
 	type delivery = receive.Delivery

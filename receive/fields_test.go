@@ -4,10 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/receive"
 )
 
 func TestBodyIsNeverChanged(t *testing.T) {
+	level.Large(t)
 	text := func(data string) receive.Delivery {
 		return receive.Delivery{Body: []byte(`{"specversion":"1.0","id":"1","source":"/s","type":"t","datacontenttype":"text/plain","data":"` + data + `"}`)}
 	}
@@ -51,6 +53,7 @@ func TestBodyIsNeverChanged(t *testing.T) {
 }
 
 func TestRequeueRestoresALargeField(t *testing.T) {
+	level.Large(t)
 	body := strings.Repeat("\xff%41", 750<<8)
 	f := start(t, receive.Config{Plain: true})
 	f.store(receive.Delivery{ID: "1", BodyField: "*", Headers: pairs("body", body)})

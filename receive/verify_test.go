@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/handling/hold"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/receive"
@@ -224,6 +225,7 @@ func TestVerifyLooksBehindAHandlersRecord(t *testing.T) {
 }
 
 func TestVerifyCallsNothingMissingThatIsOnItsWay(t *testing.T) {
+	level.Large(t)
 	verifyTest(t, "caught up only before the publish", func(a *audit) {
 		a.caughtUp()
 		a.p.ship("k")

@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -31,6 +32,7 @@ func retriesAmong(m *memory, ids []uuid.UUID) (backlog, others int) {
 
 // A receiver's limit must hold despite occasional errors, but not during an outage.
 func TestOnlyAnOutageEmptiesTheBacklog(t *testing.T) {
+	level.Large(t)
 	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, typed("mail", 2000)...)
 		var calls, failures atomic.Int64

@@ -79,6 +79,7 @@ func TestHandlersBacklogIsReadOnce(t *testing.T) {
 }
 
 func TestOnlyHandlersBacklogStaysReady(t *testing.T) {
+	level.Large(t)
 	for _, rules := range []handling.Rules{{Batch: 10}, {Calls: 1}} {
 		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.enqueue(t, o, overKeys(3000, 3000)...)
@@ -128,6 +129,7 @@ func TestFailingBatchesFallBackAndRecover(t *testing.T) {
 }
 
 func TestRoutedHandlersBacklogDelaysNoBroker(t *testing.T) {
+	level.Large(t)
 	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.enqueue(t, o, overKeys(3000, 3000)...)
 		m.enqueue(t, o, keyed("invoices", 5)...)

@@ -84,6 +84,7 @@ func (g *gauge) take() (most int) {
 
 // An error costs the same alone and beside successes of its class.
 func TestErrorSaysWhatItCosts(t *testing.T) {
+	level.Large(t)
 	no := errors.New("no")
 	for _, c := range []struct {
 		name     string
@@ -152,6 +153,7 @@ func TestSickTypeDelaysNoOther(t *testing.T) {
 
 // The retries of a sick type neither hide those of another type nor are written again and again.
 func TestRetryPassesSickType(t *testing.T) {
+	level.Large(t)
 	for name, a := range map[string]answer{"is slow": taking(5 * time.Second), "is unavailable": always(errAway)} {
 		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.enqueue(t, o, typed("sick", 1000)...)
@@ -198,6 +200,7 @@ func TestRetryPassesPausedTopicOnAnyEngine(t *testing.T) {
 
 // Types that hang leave calls to the others, however many they are.
 func TestManyHangingTypesLeaveCalls(t *testing.T) {
+	level.Large(t)
 	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		for i := range 20 {
 			m.enqueue(t, o, typed(fmt.Sprint("sick", i), 20)...)
@@ -311,6 +314,7 @@ func TestProbeGoesAlone(t *testing.T) {
 
 // A healthy message among many that fail is published, although nothing else of its topic succeeds.
 func TestNeedleAmongPoison(t *testing.T) {
+	level.Large(t)
 	for name, c := range map[string]struct {
 		backlog      int
 		blip, within time.Duration

@@ -342,6 +342,7 @@ func TestPacesCombine(t *testing.T) {
 
 // Far more messages come than the pace allows. Those that expire must not keep the others from their tokens.
 func TestPaceWithExpiringBacklog(t *testing.T) {
+	level.Large(t)
 	withControls(t, 4, func(t *testing.T, c *controlled) {
 		c.must(errors.Join(c.op.Pace(t.Context(), payments, 2), c.op.Expire(t.Context(), payments, 3*time.Second)))
 		c.delay("", 10*time.Millisecond)
@@ -372,6 +373,7 @@ func TestConfigNamesTheDestination(t *testing.T) {
 }
 
 func TestPaceAfterAnOutage(t *testing.T) {
+	level.Large(t)
 	withControls(t, 4, func(t *testing.T, c *controlled) {
 		c.must(c.op.Pace(t.Context(), payments, 50))
 		c.fill("payments", 1000, 0)

@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -69,6 +70,7 @@ func live(t *testing.T, m *memory, o *outbox.Outbox, b *broker, cfg relay.Config
 }
 
 func TestCrashingMessageDiesAlone(t *testing.T) {
+	level.Large(t)
 	for name, c := range map[string]struct {
 		killers, attempts int
 		owner             string
@@ -107,6 +109,7 @@ func TestCrashingMessageDiesAlone(t *testing.T) {
 
 // The log of each process has one line and one count for the harmless suspects. It names the killer when that returns.
 func TestLogCondensesSuspects(t *testing.T) {
+	level.Large(t)
 	listed(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.enqueue(t, o, typed("before", 100)...)
 		killer := m.enqueue(t, o, typed("killer", 1)...)[0]
@@ -336,6 +339,7 @@ func TestCallsShareTheirMarks(t *testing.T) {
 }
 
 func TestKillerInABatchDiesAlone(t *testing.T) {
+	level.Large(t)
 	for _, before := range []int{0, 123, 250, 399} {
 		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			others := m.enqueue(t, o, typed("before", before)...)

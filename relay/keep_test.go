@@ -168,6 +168,7 @@ func (f *deployed) wantClaims(rate, most float64) {
 
 // The slowest rate outlasts a relay's distrust of its wake-ups.
 func TestInstancesPublishTheirOwnMessages(t *testing.T) {
+	level.Large(t)
 	for _, instances := range []int{2, 3, 10} {
 		for _, rate := range []float64{0.3, 3, 10, 30, 100} {
 			t.Run(fmt.Sprintf("instances=%d,rate=%g", instances, rate), func(t *testing.T) {

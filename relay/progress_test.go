@@ -340,6 +340,7 @@ func TestLeaseLostCountsAllAccepted(t *testing.T) {
 
 // A key's first message is retried even while new messages of that key keep arriving.
 func TestBusyKeyIsRetried(t *testing.T) {
+	level.Large(t)
 	for _, failure := range []error{errors.New("no"), relay.Unavailable(errors.New("away"))} {
 		for _, rounds := range []bool{false, true} {
 			bubble.Test(t, func(t *testing.T) {
@@ -380,6 +381,7 @@ func TestTailLatencyParksNothing(t *testing.T) {
 
 // A second relay takes on part of a slow topic, even while a quick topic has traffic too.
 func TestSlowTopicIsShared(t *testing.T) {
+	level.Large(t)
 	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		answer := slowTopic(900 * time.Millisecond)
 		first, second := &broker{answer: answer}, &broker{answer: answer}
@@ -397,6 +399,7 @@ func TestSlowTopicIsShared(t *testing.T) {
 
 // A relay whose messages are all refused leaves them to a relay that works.
 func TestRefusedRelayStepsBack(t *testing.T) {
+	level.Large(t)
 	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		sick, well := &broker{answer: func(context.Context, relay.Message) error { return errors.New("wrong password") }}, &broker{}
 		defer run(t, o, sick, relay.Config{})()

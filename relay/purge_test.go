@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/publish/discard"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -84,6 +85,7 @@ func TestRefusedRelayStoresNoRetention(t *testing.T) {
 
 // A relay that waits for its rival must not purge with a retention that it could not store.
 func TestWaitingRelayStoresNoRetention(t *testing.T) {
+	level.Large(t)
 	withControls(t, 2, func(t *testing.T, c *controlled) {
 		c.contend(discard.New(), relay.Config{Retention: 30 * day, PurgeEvery: day})
 		time.Sleep(aPoll)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
+	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -42,6 +43,7 @@ func (c *controlled) produce(seconds int) {
 }
 
 func TestUnreachableBrokerLeavesBacklogReady(t *testing.T) {
+	level.Large(t)
 	withControls(t, 4, func(t *testing.T, c *controlled) {
 		b := newRemote()
 		defer run(t, c.o, b, relay.Config{Batch: 20})()
@@ -97,6 +99,7 @@ func TestBrokerThatRefusesGetsOneProbePerDelay(t *testing.T) {
 
 // No lane and no message stays behind once the first message has passed, however long the outage was.
 func TestOutageLeavesNoStragglers(t *testing.T) {
+	level.Large(t)
 	for _, seconds := range []int{9, 18, 27, 70} {
 		withControls(t, 8, func(t *testing.T, c *controlled) {
 			b := newRemote()

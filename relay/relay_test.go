@@ -459,6 +459,7 @@ func TestProbeIsOneMessage(t *testing.T) {
 // One unavailable topic stops no other and costs few calls. A whole outage pauses all
 // topics.
 func TestTopicUnavailableAlone(t *testing.T) {
+	level.Large(t)
 	bursts := level.Size(10, 3)
 	for _, ordered := range []bool{false, true} {
 		inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
@@ -1034,6 +1035,7 @@ func TestUnreadableLaneRests(t *testing.T) {
 
 // A message that always gets Unavailable spends no attempt, whatever else succeeds, and is retried after each longest pause.
 func TestUnavailableForOneMessage(t *testing.T) {
+	level.Large(t)
 	for _, ordered := range []bool{false, true} {
 		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			id := m.enqueue(t, o, outbox.Message{Key: "poison", Topic: "well"})[0]

@@ -153,6 +153,7 @@ func (c *controlled) trickle(seconds int) (messages int) {
 }
 
 func TestSecondRelay(t *testing.T) {
+	level.Large(t)
 	type pair struct {
 		first, second relay.Publisher
 		refusal       string
@@ -206,6 +207,7 @@ func TestSecondRelay(t *testing.T) {
 }
 
 func TestRivalsThatStartTogether(t *testing.T) {
+	level.Large(t)
 	for _, cfg := range []relay.Config{{}, {Heartbeat: relay.NoHeartbeat}} {
 		for apart := range 24 { // each statement takes a millisecond
 			withControls(t, 4, func(t *testing.T, c *controlled) {

@@ -84,6 +84,7 @@ func TestBacklogDelaysNoOtherType(t *testing.T) {
 
 // A quick type also passes if its messages are spread over the backlog.
 func TestQuickTypePassesFromWithinBacklog(t *testing.T) {
+	level.Large(t)
 	for _, every := range []int{2, 100} {
 		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			messages := typed("bulk", 3000)
@@ -136,6 +137,7 @@ func TestBacklogIsNotParkedInVain(t *testing.T) {
 // A mixed backlog takes few reads and settles. One instance parks none of it. Another may park what the
 // first has left of a window, since that is all of one type.
 func TestMixedBacklogCostsLittle(t *testing.T) {
+	level.Large(t)
 	lanes := level.Size(8, 4)
 	n := 1500 * lanes
 	for _, c := range []struct {
@@ -230,6 +232,7 @@ func TestStallParksLittleOfMixedBacklog(t *testing.T) {
 
 // Other types do not wait for their lane's turn, although a backlog is in more lanes than there are workers.
 func TestBacklogLeavesNoLaneUnserved(t *testing.T) {
+	level.Large(t)
 	for _, c := range []struct{ instances, backlog int }{{1, 900}, {2, 1800}, {3, 4000}} {
 		t.Run(fmt.Sprint(c.instances, " instances"), func(t *testing.T) {
 			if c.instances > 1 {

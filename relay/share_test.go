@@ -48,6 +48,7 @@ func TestQuietTopicBesideManyThatHang(t *testing.T) {
 
 // Relays add up until there are as many as lanes, since each may use all its calls in one lane.
 func TestRelaysAddUp(t *testing.T) {
+	level.Large(t)
 	seconds := level.Size(20, 10)
 	for _, c := range []struct{ lanes, relays int }{{1, 1}, {8, 4}, {8, 8}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
@@ -240,6 +241,7 @@ func TestDrainNoticesThatItIsAlone(t *testing.T) {
 
 // While a lane waits for a hanging call before its handover, its healthy topics go on.
 func TestHandoverHoldsUpNoHealthyTopic(t *testing.T) {
+	level.Large(t)
 	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := hanging(func(key string) bool { return strings.HasPrefix(key, "sick") })
 		m.enqueue(t, o, keyed("sick", 500)...)

@@ -95,6 +95,7 @@ func (b *broker) byTenant(t *testing.T) map[string]int {
 }
 
 func TestQuietTenantsPassImports(t *testing.T) {
+	level.Large(t)
 	const ms = time.Millisecond
 	for name, s := range map[string]struct {
 		lanes, relays, tenants, each, keys int

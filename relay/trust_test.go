@@ -99,6 +99,7 @@ func (s *embedded) trusts() bool {
 
 // A relay that every commit wakes searches little, and commits share a read only under heavy traffic.
 func TestWokenRelayCostsLittle(t *testing.T) {
+	level.Large(t)
 	for _, c := range []struct {
 		rate        int
 		rounds      bool
@@ -177,6 +178,7 @@ func TestUnannouncedCommitAfterTheLastWakeUp(t *testing.T) {
 }
 
 func TestWhatEndsTrust(t *testing.T) {
+	level.Large(t)
 	key := keyIn(0, 8, 0)
 	// overtaken lets a read find a message before its wake-up comes.
 	overtaken := func(s *embedded, late time.Duration) {

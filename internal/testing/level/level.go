@@ -17,6 +17,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/outbox-suite/outbox/internal/harness/race"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
 )
 
@@ -52,6 +53,15 @@ func LongUnless(tb testing.TB, usual bool) {
 	tb.Helper()
 	if !usual {
 		Long(tb, "varies a case that every run has")
+	}
+}
+
+// Large keeps a test from the race detector, except in the long run. The detector makes a large load many times slower,
+// and the package's small tests run the same code.
+func Large(tb testing.TB) {
+	tb.Helper()
+	if race.Enabled {
+		Long(tb, "is too large for the race detector")
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/internal/harness/race"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 )
@@ -27,6 +28,7 @@ func TestMarks(t *testing.T) {
 	}{
 		{"Gate", level.Gate, map[string]bool{"": true}},
 		{"Long", level.Long, map[string]bool{"": true, "gate": true}},
+		{"Large", func(tb testing.TB, _ string) { tb.Helper(); level.Large(tb) }, map[string]bool{"": race.Enabled, "gate": race.Enabled}},
 		{"Server", level.Server, map[string]bool{"": true, "gate": true}},
 	} {
 		for _, long := range []string{"", "gate", "1"} {
