@@ -3,6 +3,7 @@
 package behavior
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"go/ast"
@@ -32,6 +33,20 @@ var (
 
 // unnamedSources holds the patterns for pages that quote Go without naming its files.
 var unnamedSources = map[string]string{"tutorial.md": "examples/tutorial/*/main.go"}
+
+// frames holds a program for each page that has a block of Go, but quotes no file. %s stands for the block.
+var frames = map[string]string{"recovery.md": `package main
+
+import (
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+func _(cfg *consumer.Config, orders *outbox.Outbox) {
+%s
+}
+`}
 
 // testCode checks the types of the Go in the release's manual against the working tree's packages. A complete program
 // must have no error. A quote is checked in the package that it comes from, and only the quoted lines count.
@@ -77,7 +92,8 @@ func (m *manualCode) add(source, page string) {
 	text := read(m.t, page)
 	quoted := make(map[string]bool)
 	for i, block := range goBlock.FindAllStringSubmatch(text, -1) {
-		if code := block[1]; strings.HasPrefix(code, "package main\n") {
+		code := fmt.Sprintf(cmp.Or(frames[filepath.Base(page)], "%s"), block[1])
+		if strings.HasPrefix(code, "package main\n") {
 			name := fmt.Sprint(strings.TrimPrefix(page, source+"/"), "#", i+1)
 			m.packages[name] = []*ast.File{m.parse(name, code)}
 			m.promise(name, code, func(string) bool { return true })
@@ -95,7 +111,7 @@ func (m *manualCode) add(source, page string) {
 		patterns = from[1]
 	}
 	if patterns == "" {
-		m.t.Errorf("%s does not name the files that it quotes: add it to unnamedSources", page)
+		m.t.Errorf("%s does not name the files that it quotes: add it to unnamedSources or frames", page)
 	}
 	for pattern := range strings.FieldsSeq(patterns) {
 		for _, file := range glob(m.t, filepath.Join(source, pattern)) {
