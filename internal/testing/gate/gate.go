@@ -30,7 +30,7 @@ var Decisions = []string{
 var Receivers = []string{"CatchUp/AwaitsABusyReceiver", "CatchUp/ConsumerMendsALoss", "Verify/OnItsWayIsNotMissing"}
 
 // Features lists the scenarios and areas that test one feature without a crash. MariaDB gets nearly the same statements as
-// MySQL, and runs them at half the cost, so MySQL leaves them to the long run.
+// MySQL, and runs them at a lower cost, so MySQL leaves them to the long run.
 var Features = []string{
 	"Cancel", "Expiry", "Poll", "Purge", "Routine", "Verify", "Zone",
 	"CatchUp/HoldsTheReceivers", "Log/AdmitsWhatIsPurged", "Log/ClockSetBack", "Log/OutlastsPartitioning",
