@@ -231,20 +231,16 @@ var serverCrash = Scenario{
 	run:       func(t *trial) { restartUnderLoad(t, t.target.Kill) },
 }
 
-// restart takes the server down and starts it again. If the scenario ends in between, the clean-up starts the server.
+// restart takes the server down and starts it again. The scenario's end interrupts neither, because a server that
+// is still stopping cannot be started, and the next scenarios need it.
 func (t *trial) restart(down func(context.Context) error) {
-	isDown := true
-	t.onStop(func() {
-		if isDown {
-			_ = t.target.Start(context.WithoutCancel(t.ctx))
-		}
-	})
 	if t.target.losesCommits && t.run.Result().Got == "" {
 		t.mayHaveLost.Store(true)
 	}
-	t.must(down(t.ctx), "take the server down")
-	t.must(t.target.Start(t.ctx), "start the server")
-	isDown = false
+	ctx := context.WithoutCancel(t.ctx)
+	downErr, startErr := down(ctx), t.target.Start(ctx)
+	t.must(downErr, "take the server down")
+	t.must(startErr, "start the server")
 	// The suite does not repeat its own queries, so it must not reuse a dead connection.
 	// Relays and producers have other pools, and must recover on their own.
 	closeIdle(t.db)

@@ -137,15 +137,10 @@ func (s *soak) pool(role Role) *sql.DB {
 	return s.adopt(db)
 }
 
-// newRelay starts a relay and waits until it polls. Cutting it off earlier, while it checks its
-// tables, would rightly end it with an error.
+// newRelay starts a relay and waits until it polls.
 func (s *soak) newRelay() *process {
 	p := s.startWith(relayWith{db: s.pool(Relay), config: tightLimits})
-	select {
-	case <-p.polled:
-	case <-p.done:
-	case <-s.ctx.Done():
-	}
+	p.awaitPoll()
 	return p
 }
 

@@ -175,13 +175,22 @@ func (t *trial) onWake(wake func(lanes []int)) (stop func()) {
 	}
 }
 
-// startMany starts n relays.
+// startMany starts n relays, and waits until they poll. Progress would show only that one of them runs.
 func (t *trial) startMany(n int, config ...func(c *relay.Config)) []*process {
 	all := make([]*process, n)
 	for i := range all {
 		all[i] = t.start(config...)
 	}
+	for _, p := range all {
+		p.awaitPoll()
+	}
 	return all
+}
+
+// awaitPoll waits until the relay has polled or ended. A fault that comes earlier, while it checks its tables,
+// rightly ends it with an error.
+func (p *process) awaitPoll() {
+	p.t.await(p.name+" to poll", func() bool { return closed(p.polled) || closed(p.done) })
 }
 
 func (p *process) before(context.Context, op) error {

@@ -54,3 +54,46 @@ func TestSettleCoversNoLaterAcceptance(t *testing.T) {
 		t.Errorf("got %+v, want %s", res, Passed)
 	}
 }
+
+// A restart of the server would end a relay that still checks its tables.
+func TestManyRelaysHaveAllStarted(t *testing.T) {
+	target, err := fileTarget(t, "").withDefaults()
+	if err != nil {
+		t.Fatal(err)
+	}
+	res := run(t.Context(), &target, &Scenario{run: func(t *trial) {
+		for _, p := range t.startMany(3) {
+			t.expect("starts of "+p.name, len(eventsOf[relay.Started](p)), 1)
+		}
+	}})
+	if res.Status != Passed {
+		t.Errorf("got %+v, want %s", res, Passed)
+	}
+}
+
+func TestInterruptedRestartLeavesTheServerRunning(t *testing.T) {
+	target, err := fileTarget(t, "").withDefaults()
+	if err != nil {
+		t.Fatal(err)
+	}
+	state := "running"
+	target.Start = func(ctx context.Context) error {
+		if state == "stopped" && ctx.Err() == nil {
+			state = "running"
+		}
+		return ctx.Err()
+	}
+	run(t.Context(), &target, &Scenario{run: func(t *trial) {
+		t.restart(func(ctx context.Context) error {
+			state = "stopping"
+			t.giveUp("the server is busy")
+			if ctx.Err() == nil {
+				state = "stopped"
+			}
+			return ctx.Err()
+		})
+	}})
+	if state != "running" {
+		t.Errorf("the server is %s, want running", state)
+	}
+}
