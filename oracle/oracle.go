@@ -4,7 +4,7 @@
 // This package has never run on Oracle. Its tests send every statement through go-ora to a stand-in,
 // which translates it for PostgreSQL. To run them on a real server:
 //
-//	OUTBOX_TEST_ORACLE_DSN='oracle://user:password@host:1521/service' go test ./oracle/...
+//	OUTBOX_LONG=1 OUTBOX_TEST_ORACLE_DSN='oracle://user:password@host:1521/service' go test -timeout 1h ./oracle/...
 //
 // Open pools with [Open], or wrap the connector from [NewConnector]. The outbox refuses a plain pool of go-ora, which
 // can report a lost commit as a success, and commit a transaction whose context has ended.
