@@ -7,13 +7,21 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// A scenario may run a dozen relays in turn, and a server may allow only 100 connections.
-func TestStoppedRelayClosesOnlyItsOwnPool(t *testing.T) {
+// mustPass runs steps as a scenario on a new file.
+func mustPass(t *testing.T, steps func(t *trial)) {
+	t.Helper()
 	target, err := fileTarget(t, "").withDefaults()
 	if err != nil {
 		t.Fatal(err)
 	}
-	res := run(t.Context(), &target, &Scenario{run: func(t *trial) {
+	if res := run(t.Context(), &target, &Scenario{run: steps}); res.Status != Passed {
+		t.Errorf("got %+v, want %s", res, Passed)
+	}
+}
+
+// A scenario may run a dozen relays in turn, and a server may allow only 100 connections.
+func TestStoppedRelayClosesOnlyItsOwnPool(t *testing.T) {
+	mustPass(t, func(t *trial) {
 		own := t.start()
 		borrower := t.startWith(relayWith{db: t.open()})
 		t.stopRelays()
@@ -21,20 +29,13 @@ func TestStoppedRelayClosesOnlyItsOwnPool(t *testing.T) {
 			t.error("the pool of a stopped relay is still open")
 		}
 		t.must(borrower.db.PingContext(t.ctx), "use a pool that a stopped relay had borrowed")
-	}})
-	if res.Status != Passed {
-		t.Errorf("got %+v, want %s", res, Passed)
-	}
+	})
 }
 
 // A relay may publish a message again before the suite hears of the settle that has parked it. If the relay then dies,
 // that explains a duplicate.
 func TestSettleCoversNoLaterAcceptance(t *testing.T) {
-	target, err := fileTarget(t, "").withDefaults()
-	if err != nil {
-		t.Fatal(err)
-	}
-	res := run(t.Context(), &target, &Scenario{run: func(t *trial) {
+	mustPass(t, func(t *trial) {
 		m := t.enqueue("a", 1)[0]
 		t.broker.when(anyMessage, refuse(relay.Permanent(errRefused)))
 		retries := hooked(t.target.Dialect, hooks{after: func(_ context.Context, o op, _ bool, err error) error {
@@ -49,26 +50,16 @@ func TestSettleCoversNoLaterAcceptance(t *testing.T) {
 		t.broker.died(r.name)
 		_, mayRepeat := t.broker.history()
 		t.expect("explained duplicates", mayRepeat[m.ID], 1)
-	}})
-	if res.Status != Passed {
-		t.Errorf("got %+v, want %s", res, Passed)
-	}
+	})
 }
 
 // A restart of the server would end a relay that still checks its tables.
 func TestManyRelaysHaveAllStarted(t *testing.T) {
-	target, err := fileTarget(t, "").withDefaults()
-	if err != nil {
-		t.Fatal(err)
-	}
-	res := run(t.Context(), &target, &Scenario{run: func(t *trial) {
+	mustPass(t, func(t *trial) {
 		for _, p := range t.startMany(3) {
 			t.expect("starts of "+p.name, len(eventsOf[relay.Started](p)), 1)
 		}
-	}})
-	if res.Status != Passed {
-		t.Errorf("got %+v, want %s", res, Passed)
-	}
+	})
 }
 
 func TestInterruptedRestartLeavesTheServerRunning(t *testing.T) {
