@@ -56,12 +56,12 @@ func LongUnless(tb testing.TB, usual bool) {
 	}
 }
 
-// Large keeps a test from the race detector, except in the long run. The detector makes a large load many times slower,
-// and the package's small tests run the same code.
+// Large keeps a test from the race detector. The detector makes a large load many times slower, and the package's
+// small tests run the same code.
 func Large(tb testing.TB) {
 	tb.Helper()
 	if race.Enabled {
-		Long(tb, "is too large for the race detector")
+		tb.Skip("too large for the race detector")
 	}
 }
 

@@ -28,7 +28,7 @@ func TestMarks(t *testing.T) {
 	}{
 		{"Gate", level.Gate, map[string]bool{"": true}},
 		{"Long", level.Long, map[string]bool{"": true, "gate": true}},
-		{"Large", func(tb testing.TB, _ string) { tb.Helper(); level.Large(tb) }, map[string]bool{"": race.Enabled, "gate": race.Enabled}},
+		{"Large", func(tb testing.TB, _ string) { tb.Helper(); level.Large(tb) }, map[string]bool{"": race.Enabled, "gate": race.Enabled, "1": race.Enabled}},
 		{"Server", level.Server, map[string]bool{"": true, "gate": true}},
 	} {
 		for _, long := range []string{"", "gate", "1"} {
