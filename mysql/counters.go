@@ -8,12 +8,13 @@ import (
 	"math"
 	"strings"
 
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
-// InnoDB keeps each AUTO_INCREMENT counter above the rows of its own table. Only the ready table's counter can fall
-// behind, because its rows keep their seq when they move to parked and done. That happens when the table is truncated,
-// or the rows are copied into a new schema.
+// InnoDB keeps each AUTO_INCREMENT counter above the rows of its own table. But the ready table's rows keep their seq when
+// they move to parked and done, and subscribers remember the pos of purged rows. So those two counters can fall behind,
+// when a table is truncated, or the rows are copied into a new schema.
 
 const (
 	// sampledRows bounds the search for the highest seq, which has no index outside the
@@ -55,10 +56,15 @@ func (s *store) counter(ctx context.Context, tx *sql.Tx, parkedRows int64) (c co
 	return c, err
 }
 
-// definition returns the CREATE TABLE statement of the ready table, with its options.
-func (s *store) definition(ctx context.Context, tx *sql.Tx) (create string, err error) {
+// definition returns the CREATE TABLE statement of the ready table.
+func (s *store) definition(ctx context.Context, tx *sql.Tx) (string, error) {
+	return showCreate(ctx, tx, s.sql.newest)
+}
+
+// showCreate returns the result of a SHOW CREATE TABLE, with the table's options.
+func showCreate(ctx context.Context, tx *sql.Tx, query string) (create string, err error) {
 	show := func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{new(string), &create}, s.sql.newest)
+		_, err := sqlstore.QueryRow(ctx, tx, []any{new(string), &create}, query)
 		return err
 	}
 	err = show(tx)
@@ -81,14 +87,14 @@ func (s *store) raiseCounter(ctx context.Context, tx *sql.Tx) error {
 	}
 	shift := c.highest + counterGap
 	if !c.harmful() {
-		return s.skipTo(ctx, tx, shift)
+		return skipTo(ctx, tx, s.sql.raiseCounter, shift)
 	}
 	// Once the counter is raised, the next Migrate no longer sees the fault. So first try the update with a shift of 0:
 	// it can fail, because it needs a privilege and waits for producers' open transactions.
 	if err := sqlstore.Exec(ctx, tx, s.sql.renumber, 0, shift); err != nil {
 		return err
 	}
-	if err := s.skipTo(ctx, tx, 2*shift); err != nil {
+	if err := skipTo(ctx, tx, s.sql.raiseCounter, 2*shift); err != nil {
 		return err
 	}
 	if err := sqlstore.Exec(ctx, tx, s.sql.renumber, shift, shift); err != nil {
@@ -101,14 +107,33 @@ const raiseCounterSQL = `
 -- Always rolled back.
 INSERT INTO {ready} (lane, seq, id, topic, type) VALUES (0, ?, ?, 'counter', 'counter')`
 
-// skipTo raises the counter above seq by inserting a row and rolling it back. Unlike
-// ALTER TABLE, this does not block producers and cannot lower the counter.
-func (s *store) skipTo(ctx context.Context, tx *sql.Tx, seq int64) error {
+const raisePosSQL = `
+-- Always rolled back.
+INSERT INTO {done} (pos, id, lane, topic, type, content_type, headers, created_at, replay, attempts, outcome)
+VALUES (?, ?, 0, 'counter', 'counter', '', '{}', UTC_TIMESTAMP(6), 0, 0, 'discarded')`
+
+// preparePos implements [dialect.SQL.PreparePos].
+func (s *store) preparePos(ctx context.Context, db dialect.DB, above int64) error {
+	if above == 0 {
+		return nil
+	}
+	return write(ctx, db, func(tx *sql.Tx) error {
+		create, err := showCreate(ctx, tx, s.name("SHOW CREATE TABLE {done}"))
+		if err != nil || nextSeq(create) > above {
+			return err
+		}
+		return skipTo(ctx, tx, s.name(raisePosSQL), above)
+	})
+}
+
+// skipTo raises a counter above a number by inserting a row and rolling it back. Unlike
+// ALTER TABLE, this does not block writers and cannot lower the counter.
+func skipTo(ctx context.Context, tx *sql.Tx, insert string, number int64) error {
 	// The row must not commit, even if earlier statements have ended tx.
 	if err := sqlstore.Exec(ctx, tx, "START TRANSACTION"); err != nil {
 		return err
 	}
-	if err := sqlstore.Exec(ctx, tx, s.sql.raiseCounter, seq, []byte(rand.Text()[:16])); err != nil {
+	if err := sqlstore.Exec(ctx, tx, insert, number, []byte(rand.Text()[:16])); err != nil {
 		return err
 	}
 	return sqlstore.Exec(ctx, tx, "ROLLBACK")

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,6 +20,7 @@ type counter struct {
 	table, column string // the table is a placeholder
 	sequence      string // qualified and quoted
 	ordered       bool   // numbers rise in order across the instances of a cluster
+	usable        bool   // the user may take numbers
 	// highest is the highest number in use. next is a number taken from the sequence afterwards, or 0 if none was.
 	next, highest int64
 }
@@ -82,13 +84,13 @@ func (s *store) counters(ctx context.Context, db dialect.DB, st standing, thorou
 				}
 				c := counter{
 					table: column.table, column: column.name, sequence: `"` + st.owner + `"."` + i.sequence + `"`,
-					ordered: !strings.Contains(i.options, "ORDER_FLAG: N"),
+					ordered: !strings.Contains(i.options, "ORDER_FLAG: N"), usable: i.cacheEnd > 0 && !st.standby(),
 				}
 				from := int64(1)
 				if c.table == "{done}" && !thorough {
 					from = i.cacheEnd
 				}
-				if i.cacheEnd > 0 && !st.standby() {
+				if c.usable {
 					if err := c.compare(ctx, tx, from, column.highest, column.args...); err != nil {
 						return err
 					}
@@ -138,12 +140,40 @@ func (s *store) raiseCounters(ctx context.Context, db dialect.DB, st standing) e
 	if err != nil {
 		return err
 	}
-	for _, c := range counters {
-		// Loop, because another migration may reset the sequence's increment before this one takes a number.
-		for c.behind() {
-			if err := s.leap(ctx, db, &c); err != nil {
-				return fmt.Errorf("raise the counter of %s: %w", s.name(c.table), err)
-			}
+	for i := 0; i < len(counters) && err == nil; i++ {
+		err = s.raise(ctx, db, counters[i])
+	}
+	return err
+}
+
+// preparePos implements [dialect.SQL.PreparePos].
+func (s *store) preparePos(ctx context.Context, db dialect.DB, above int64) error {
+	if above == 0 {
+		return nil
+	}
+	st, err := s.standing(ctx, db)
+	if err != nil {
+		return err
+	}
+	counters, err := s.counters(ctx, db, st, false)
+	at := slices.IndexFunc(counters, func(c counter) bool { return c.table == "{done}" && c.usable && c.highest < above })
+	if err != nil || at < 0 { // Migrate has raised the counter above the rows
+		return err
+	}
+	done := counters[at]
+	done.highest = above
+	if err := read(ctx, db, func(tx *sql.Tx) error { return done.draw(ctx, tx) }); err != nil {
+		return err
+	}
+	return s.raise(ctx, db, done)
+}
+
+// raise moves a counter past its highest number.
+func (s *store) raise(ctx context.Context, db dialect.DB, c counter) error {
+	// Loop, because another migration may reset the sequence's increment before this one takes a number.
+	for c.behind() {
+		if err := s.leap(ctx, db, &c); err != nil {
+			return fmt.Errorf("raise the counter of %s: %w", s.name(c.table), err)
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
 )
 
@@ -23,9 +24,8 @@ func (c counter) behind() bool   { return c.last < c.highest() }
 // harmful reports whether new messages would overtake parked ones.
 func (c counter) harmful() bool { return c.last < c.parked }
 
-// counterSQL returns the last seq given out, and the highest seq among the newest ?2 parked and ?3 done rows. No other
-// counter can fall behind: SQLite numbers a new row above the rows of its own table, and only seq is copied to other
-// tables.
+// counterSQL returns the last seq given out, and the highest seq among the newest ?2 parked and ?3 done rows. SQLite
+// numbers a new row above the rows of its own table, and only seq is copied to other tables.
 const counterSQL = `
 SELECT
   max(ifnull((SELECT seq FROM sqlite_sequence WHERE lower(name) = lower(?1)), 0),
@@ -62,4 +62,32 @@ func (s *store) raise(ctx context.Context, tx *sql.Tx, c counter) error {
 		}
 	}
 	return nil
+}
+
+const lastGivenSQL = `SELECT ifnull(max(seq), 0) FROM sqlite_sequence WHERE lower(name) = lower(?1)`
+
+const setPosCounterSQL = `
+INSERT INTO sqlite_sequence (name, seq)
+SELECT name, ?1 FROM sqlite_schema WHERE type = 'table' AND lower(name) = lower(?2)`
+
+// preparePos implements [dialect.SQL.PreparePos]. Subscribers remember the pos of purged rows.
+func (s *store) preparePos(ctx context.Context, db dialect.DB, above int64) error {
+	table := sqlstore.Bare("{done}", s.tables)
+	behind := func(on sqlstore.Querier) (bool, error) {
+		var last int64
+		_, err := sqlstore.QueryRow(ctx, on, []any{&last}, lastGivenSQL, table)
+		return err == nil && last < above, err
+	}
+	if behind, err := behind(db); !behind {
+		return err
+	}
+	return s.write(ctx, db, func(tx *sql.Tx) error {
+		if behind, err := behind(tx); !behind {
+			return err
+		}
+		if err := sqlstore.Exec(ctx, tx, s.sql.dropCounter, above, table); err != nil {
+			return err
+		}
+		return sqlstore.Exec(ctx, tx, setPosCounterSQL, above, table)
+	})
 }

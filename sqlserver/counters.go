@@ -107,21 +107,26 @@ func (s *store) lags(ctx context.Context, tx *sql.Tx, c counter, used sql.Null[i
 const reseedSQL = `
 DBCC CHECKIDENT (@p1, RESEED, @p2) WITH NO_INFOMSGS`
 
-// raise moves a counter past all numbers in use. It reads the counter again under the
-// table's lock, so it never lowers one that producers have advanced.
+// raise moves a counter past all numbers in use.
 func (s *store) raise(ctx context.Context, db dialect.DB, c counter) error {
 	return write(ctx, db, func(tx *sql.Tx) error {
 		used, err := value[int64](ctx, tx, c.highest)
 		if err != nil {
 			return err
 		}
-		if err := sqlstore.Exec(ctx, tx, c.lock); err != nil {
-			return err
-		}
-		if lags, err := s.lags(ctx, tx, c, used); err != nil || !lags {
-			return err
-		}
-		// A new or truncated table starts at the seed itself, not after it.
-		return sqlstore.Exec(ctx, tx, s.sql.reseed, s.name(c.tables[0]), used.V+1)
+		return s.reseed(ctx, tx, c, used)
 	})
+}
+
+// reseed moves a counter past a number. It reads the counter again under the table's lock, so it never lowers one that
+// writers have advanced.
+func (s *store) reseed(ctx context.Context, tx *sql.Tx, c counter, used sql.Null[int64]) error {
+	if err := sqlstore.Exec(ctx, tx, c.lock); err != nil {
+		return err
+	}
+	if lags, err := s.lags(ctx, tx, c, used); err != nil || !lags {
+		return err
+	}
+	// A new or truncated table starts at the seed itself, not after it.
+	return sqlstore.Exec(ctx, tx, s.sql.reseed, s.name(c.tables[0]), used.V+1)
 }

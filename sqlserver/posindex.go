@@ -30,7 +30,21 @@ func (s *store) hasPosIndex(ctx context.Context, db dialect.DB) (bool, error) {
 }
 
 // preparePos implements [dialect.SQL.PreparePos].
-func (s *store) preparePos(ctx context.Context, db dialect.DB, _ int64) error {
+func (s *store) preparePos(ctx context.Context, db dialect.DB, above int64) error {
+	if err := s.indexPos(ctx, db); err != nil || above == 0 {
+		return err
+	}
+	done, used := counter{tables: []string{"{done}"}, lock: s.sql.lockDone}, sql.Null[int64]{V: above, Valid: true}
+	return write(ctx, db, func(tx *sql.Tx) error {
+		if lags, err := s.lags(ctx, tx, done, used); err != nil || !lags {
+			return err
+		}
+		return s.reseed(ctx, tx, done, used)
+	})
+}
+
+// indexPos creates the index, unless the table has one.
+func (s *store) indexPos(ctx context.Context, db dialect.DB) error {
 	if has, err := s.hasPosIndex(ctx, db); err != nil || has {
 		return err
 	}

@@ -1637,7 +1637,7 @@ CROSS JOIN LATERAL (
     WHERE p.polrelid = to_regclass(t.name) AND p.polcmd::text IN ('*', c.letter)
       AND EXISTS (SELECT FROM unnest(p.polroles) AS r WHERE CASE WHEN r = 0 THEN true ELSE pg_has_role(r, 'USAGE') END)
 ) AS a(permits, unfiltered)
-WHERE row_security_active(t.name) AND has_table_privilege(t.name, c.privilege) AND a.unfiltered IS NOT TRUE
+WHERE row_security_active(t.name) AND has_table_privilege(t.name, 'SELECT') AND has_table_privilege(t.name, c.privilege) AND a.unfiltered IS NOT TRUE
 GROUP BY t.name
 ORDER BY t.name
 

@@ -34,7 +34,7 @@ func (r Role) String() string {
 const probeTimeout = 3 * time.Second
 
 // Require returns an error that matches [ErrNotReady] unless the schema is the newest, and the user has the roles'
-// privileges. Once a role has passed, it costs no statement.
+// privileges, which no row policy voids. Once a role has passed, it costs no statement.
 //
 // It tries the privileges, because a catalog does not show all that a user inherits. Only the server's denial counts.
 // Any other failure, such as a lock or a read-only session, leaves the question open.
@@ -50,14 +50,28 @@ func (e *Engine) Require(ctx context.Context, db dialect.DB, roles ...Role) erro
 		if g.granted[role].Load() {
 			continue
 		}
-		lacking, answered := e.probe(ctx, db, e.Granter.Privileges(role.String()))
+		privileges := e.Granter.Privileges(role.String())
+		lacking, answered := e.probe(ctx, db, privileges)
 		if lacking != nil {
 			return fmt.Errorf("%w: the user lacks %s on table %q, which the %s role needs: apply the output of `outbox schema --grants%s`, with %s",
 				ErrNotReady, lacking.Verb, sqlstore.Bare(lacking.Table, g.tables), role, g.flags, roleFlags(roles))
 		}
+		if _, err := e.Filters(ctx, db, readTables(privileges)...); err != nil {
+			return err
+		}
 		g.granted[role].Store(answered)
 	}
 	return nil
+}
+
+// readTables returns the tables that the privileges let a user read.
+func readTables(privileges []dialect.Privilege) (tables []string) {
+	for _, p := range privileges {
+		if p.Verb == "SELECT" {
+			tables = append(tables, p.Table)
+		}
+	}
+	return tables
 }
 
 // isGuest reports whether the roles are those of another service, which --role does not grant.
