@@ -40,6 +40,9 @@ type Subscribers struct {
 	MaxLag time.Duration
 	// List is sorted by name. A subscriber stays on it until an operator removes it.
 	List []Subscriber
+	// Awaited stands for the first subscriber, while the relays publish to subscribers alone and none has ever reported. The
+	// purge waits for it as for a slow one. It has no name, topics or report. At other times, Awaited is nil.
+	Awaited *Subscriber
 	// OlderRelays names the running relays of 0.8.0, which delete messages without waiting for any subscriber.
 	OlderRelays []string
 }
@@ -56,6 +59,8 @@ type Subscriber struct {
 	LastRead time.Duration
 	// Overrun reports whether a purge has deleted messages that it had not read. It reports that loss when it runs again.
 	Overrun bool
+	// Shared reports whether several databases have reported under this name within a minute. The other fields describe one of them.
+	Shared bool
 }
 
 // AtRisk reports whether a subscriber is overrun, or lags by more than half of MaxLag.
@@ -74,6 +79,10 @@ func (o *Outbox) subscribers(ctx context.Context) (Subscribers, error) {
 	if err == nil && s.Enabled {
 		s.OlderRelays, err = donelog.OlderRelays(ctx, e, o.db)
 	}
+	awaits := err == nil && s.Enabled && len(reports) == 0
+	if awaits {
+		reports, err = log.Awaited(ctx, e, o.db)
+	}
 	if err != nil || len(reports) == 0 {
 		return s, err
 	}
@@ -88,7 +97,7 @@ func (o *Outbox) subscribers(ctx context.Context) (Subscribers, error) {
 	tables := sqlrepair.New(e.SQL(), o.db)
 	for i := range reports {
 		p := &reports[i]
-		one := Subscriber{Name: p.Name, Topics: p.Topics, LastRead: p.Seen, Overrun: p.IsOverrun(cuts)}
+		one := Subscriber{Name: p.Name, Topics: p.Topics, LastRead: p.Seen, Overrun: p.IsOverrun(cuts), Shared: p.SharedFor > 0}
 		first, err := tables.After(ctx, p.Pos, 1)
 		if len(first) > 0 {
 			one.Lag = max(now.Sub(time.UnixMicro(first[0].At)), 0)
@@ -101,6 +110,9 @@ func (o *Outbox) subscribers(ctx context.Context) (Subscribers, error) {
 			return s, err
 		}
 		s.List = append(s.List, one)
+	}
+	if awaits {
+		s.Awaited, s.List = &s.List[0], nil
 	}
 	return s, nil
 }

@@ -8,9 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -71,6 +76,52 @@ func TestSkipsAreLogged(t *testing.T) {
 func TestUnmarkedMessageWasHandledElsewhere(t *testing.T) {
 	f := newFixture(t, consumer.Config{Source: unusedSource{}})
 	f.wantVerdict(steps("k", 1), "done")
-	f.wantVerdict(exports(1), "done") // the same id, with a type that has no handler
-	f.wantVerdict(exports(2), "dead")
+	f.wantVerdict(exports(1), "done")  // the same id, with a type that has no handler
+	f.wantVerdict(exports(2), "retry") // it may be a job that another program has enqueued
+}
+
+func TestJobWithoutAHandler(t *testing.T) {
+	job := exports(1)
+	job[0].Headers = map[string]string{"outbox-job": "1"}
+	cfg := consumer.Config{Source: unusedSource{}, SkipUnknown: true}
+	newFixture(t, cfg).wantVerdict(job, "retry")
+	removed := newFixture(t, cfg)
+	removed.Ignore(exported.Type)
+	removed.wantVerdict(job, "done")
+}
+
+func TestJobsAreMarked(t *testing.T) {
+	o := outboxtest.New(t, outbox.Config{Prefix: "billing"})
+	c, err := consumer.New(o, consumer.Config{Name: "billing", Source: unusedSource{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	consumer.Handle(c, exported, func(context.Context, *sql.Tx, int64) error { return nil })
+	for messageType, want := range map[string]string{exported.Type: `{"outbox-job":"1"}`, "outgoing": "{}"} {
+		id := uuid.New()
+		err := o.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
+			_, err := o.Enqueue(ctx, tx, outbox.Message{ID: id, Topic: "jobs", Type: messageType})
+			return err
+		})
+		if got, _, failed := o.Content(t.Context(), id, false); err != nil || failed != nil || got.Headers != want {
+			t.Errorf("the type %s has the headers %s (%v, %v), want %s", messageType, got.Headers, err, failed, want)
+		}
+	}
+}
+
+func TestRemovedTypeIsSkippedInTheEnd(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, consumer.Config{SkipUnknown: true})
+		f.must(control.Announce(t.Context(), engine.Of(f.Outbox()), f.Outbox().DB(), []string{exported.Type}))
+		f.receive(typed(exported.Type, steps("k", 1))...)
+		stop := f.run()
+		if m := f.awaitParked(outbox.Retry); m.Attempts != 0 || !strings.Contains(m.Reason, "another instance") {
+			t.Errorf("got %d attempts and the reason %q, want none and the wait", m.Attempts, m.Reason)
+		}
+		stop()
+		<-time.After(control.AnnouncementLasts)
+		f.receive(steps("k", 2)...)
+		defer f.run()()
+		await.True(t, "the key to go on", func() bool { return f.effects("k") == "2" })
+	})
 }

@@ -158,7 +158,7 @@ func (m *mover) prepare(ctx context.Context) error {
 }
 
 func (m *mover) plan(ctx context.Context) (report Report, err error) {
-	if err := m.steps(ctx, Checking, func(ctx context.Context) error { return m.from.do(ctx, m.from.box.Check) }, m.unhidden, m.checkTarget); err != nil {
+	if err := m.steps(ctx, Checking, func(ctx context.Context) error { return m.from.do(ctx, m.from.box.Check) }, m.unhidden, m.unfiltered, m.checkTarget); err != nil {
 		return report, err
 	}
 	report.Controls, err = m.from.countControls(ctx)
@@ -223,6 +223,14 @@ func fits(check func(dialect.Table, *dialect.Record) error, table dialect.Table,
 			}
 			return fmt.Errorf("the target cannot store %s from %s: %w", which, table, err)
 		}
+	}
+	return nil
+}
+
+// unfiltered refuses a source whose row policies may hide rows, since those would stay behind unseen.
+func (m *mover) unfiltered(ctx context.Context) error {
+	if filters, _ := m.from.engine.Filters(ctx, m.from.box.DB(), slices.Concat(sqlstore.TableNames...)...); len(filters) > 0 {
+		return refuse("rows of the source could stay behind unseen: %s", filters[0])
 	}
 	return nil
 }

@@ -36,15 +36,16 @@ func (m *mover) checkSubscribers(ctx context.Context, since int64) (int64, error
 	if err := m.checkTargetLog(ctx); err != nil {
 		return 0, err
 	}
-	if len(list) > 0 && m.cfg.Done < 0 {
-		return 0, refuse("the subscriber %q may not have read the last messages when the move begins: carry the done messages of a while, or remove the subscriber", list[0].Name)
+	readers, err := get(ctx, m.from, func(ctx context.Context) ([]control.Progress, error) {
+		return log.Readers(ctx, m.from.engine, m.from.box.DB())
+	})
+	if len(readers) > 0 && m.cfg.Done < 0 {
+		return 0, refuse("%s may not have read the last messages when the move begins: carry the done messages of a while, or remove the subscriber", readers[0].Who())
 	}
-	for i := range list {
-		if err := m.checkUnread(ctx, &list[i], since); err != nil {
-			return 0, err
-		}
+	for i := 0; i < len(readers) && err == nil; i++ {
+		err = m.checkUnread(ctx, &readers[i], since)
 	}
-	return int64(len(list)), nil
+	return int64(len(list)), err
 }
 
 // checkTargetLog refuses a target that the source's subscribers could not read. It needs the target's tables.
@@ -77,11 +78,11 @@ func (m *mover) checkUnread(ctx context.Context, p *control.Progress, since int6
 		}
 		for _, row := range rows {
 			if row.At < since {
-				return refuse("the subscriber %q has not read messages from %s, which the move would leave behind: carry all done messages, %s",
-					p.Name, time.UnixMicro(row.At).UTC().Format(time.RFC3339), remedy)
+				return refuse("%s has not read messages from %s, which the move would leave behind: carry all done messages, %s",
+					p.Who(), time.UnixMicro(row.At).UTC().Format(time.RFC3339), remedy)
 			}
 			if row.At < latest[row.Lane] || row.At < p.At-donelog.LookBack.Microseconds() {
-				return refuse("the source's clock was set back among the messages that the subscriber %q has not read, so the target would have them out of order: %s", p.Name, remedy)
+				return refuse("the source's clock was set back among the messages that %s has not read, so the target would have them out of order: %s", p.Who(), remedy)
 			}
 			after, latest[row.Lane] = row.Pos, row.At
 		}

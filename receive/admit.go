@@ -38,6 +38,7 @@ func (r *Receiver) admit(in event) []message {
 	mark := frozen.ViaMark(r.shortIdentity(), m.ID.String())
 	looped := frozen.HasViaMark(m.Headers, mark)
 	addViaMark(m.Headers, mark)
+	delete(m.Headers, frozen.JobHeader)
 
 	var err error
 	switch {

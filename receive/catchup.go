@@ -59,12 +59,15 @@ type CatchUpResult struct {
 	KeptSince time.Time
 
 	misnamed string // the doubt about the names of the topics
+	filtered string // and that about the producer's row policies
 }
 
 // Doubts says why messages may be missing that no catch-up can bring back now. It is empty if there is no such reason.
 func (c CatchUpResult) Doubts() (doubts []string) {
-	if c.misnamed != "" {
-		doubts = append(doubts, c.misnamed)
+	for _, doubt := range []string{c.misnamed, c.filtered} {
+		if doubt != "" {
+			doubts = append(doubts, doubt)
+		}
 	}
 	if !c.KeptSince.IsZero() {
 		doubts = append(doubts, "the producer has kept its messages only since "+c.KeptSince.UTC().Add(time.Second-1).Format(time.RFC3339)+": send older ones again from its own data")
@@ -136,7 +139,7 @@ func (c *comparison) runAsOperator(ctx context.Context) error {
 // remark tells an operator what suggests a mistake in the command. It may read the whole log, so the receivers must not wait for it.
 func (c *comparison) remark(ctx context.Context) error {
 	note, misnamed, err := c.census.Judge(ctx, c.log)
-	c.result.misnamed = misnamed
+	c.result.misnamed, c.result.filtered = misnamed, strings.Join(c.log.Filters, "; ")
 	if c.opts.Note != nil && note != "" {
 		c.opts.Note(note)
 	}

@@ -28,6 +28,15 @@ func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error)
 	r.lossesBegun.Add(1)
 	defer r.lossesEnded.Add(1)
 	notice, store := r.noticeOf(loss), r.storeNotice
+	if loss.Recurs {
+		open, err := statusreport.ReadLosses(ctx, r.outbox, outbox.Stats{Scheduled: 1})
+		same := slices.IndexFunc(open, func(l statusreport.Loss) bool { return l.Topic == notice.Topic && l.Reason == notice.Reason })
+		if err != nil {
+			return uuid.Nil, r.wrap("look for losses", err)
+		} else if same >= 0 {
+			return open[same].ID, nil
+		}
+	}
 	merged := r.State().Losses >= statusreport.MostLosses
 	if merged { // a consumer that is overrun again and again must not fill its outbox
 		store = r.shareNotice

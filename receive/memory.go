@@ -67,6 +67,9 @@ type Loss struct {
 	Lasting bool
 	// MayLast says that the source cannot see whether the cause has ended. The receiver mends what it can, and records the loss too.
 	MayLast bool
+	// Recurs says that the source repeats the loss under new IDs while its cause goes on. The receiver records it unless
+	// a notice with the same Topic and Reason is open.
+	Recurs bool
 	// Reason says what has happened and how to prevent it, without secrets, keys or payloads. The notice adds how to recover.
 	Reason string
 

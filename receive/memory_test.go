@@ -68,12 +68,12 @@ func TestLossStaysUntilItIsDiscarded(t *testing.T) {
 		t.Fatalf("got %+v, want the loss once", losses)
 	}
 
-	// A requeue by mistake does not send the notice to the service.
+	// A requeue by mistake does not end the alarm.
 	only := outbox.Filter{Type: "outbox.lost", States: []string{outbox.Scheduled, outbox.Dead}}
 	_, err := f.o.Requeue(t.Context(), only, 0)
 	f.must(err)
-	if f.wantSteps(0); len(f.dead()) != 1 {
-		t.Errorf("got the dead messages %+v, want the notice", f.dead())
+	if f.wantSteps(0); len(f.losses()) != 1 {
+		t.Errorf("got the losses %+v, want the notice", f.losses())
 	}
 	_, err = f.o.Discard(t.Context(), only, 0)
 	f.must(err)
@@ -81,6 +81,21 @@ func TestLossStaysUntilItIsDiscarded(t *testing.T) {
 		t.Errorf("an acknowledged loss came back: %+v", f.losses())
 	}
 	await.True(t, "the count to end", func() bool { return f.r.State().Losses == 0 })
+}
+
+func TestRecurringLossHasOneOpenNotice(t *testing.T) {
+	f := start(t, receive.Config{})
+	for round := range 2 {
+		for i := range 3 {
+			f.ask(func(ctx context.Context, m receive.Memory) error {
+				return m.Lost(ctx, receive.Loss{ID: fmt.Sprint(round, i), Topic: "orders", Recurs: true, Reason: "a policy"})
+			})
+		}
+		n, err := f.o.Discard(t.Context(), outbox.Filter{Type: "outbox.lost", States: []string{outbox.Scheduled}}, 0)
+		if n != 1 || err != nil {
+			t.Errorf("round %d has %d notices (%v), want 1", round, n, err)
+		}
+	}
 }
 
 func TestManyLossesShareANotice(t *testing.T) {

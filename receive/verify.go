@@ -133,6 +133,9 @@ func (v VerifyResult) String() string {
 // to report that. Otherwise the message is waiting, or unknown if no receiver works. While the broker's count is not
 // zero, a missing message counts as waiting for two more minutes.
 //
+// A subscriber is judged by its position instead. A message is also missing if the consumer has dropped it, because it had the
+// same id from one with another type or key. That shows only within the consumer's retention.
+//
 // For a program that uses only package inbox, pass an outbox with that inbox's schema and prefix. Its other tables need not
 // exist. The program must record each message under the text of its id, or by its revision. What it has not recorded is
 // unknown, and a revision that it has skipped counts as handled. So does an ignored message at a consumer with revisions.

@@ -21,8 +21,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/level"
 	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -184,6 +186,32 @@ func TestVerifyNamesEachState(t *testing.T) {
 		a.handle()
 		a.want(receive.NotHandled, 1, "k:missing")
 	})
+}
+
+func TestVerifyTellsNamesakesApart(t *testing.T) {
+	for name, c := range map[string]struct {
+		shift     time.Duration
+		verdict   receive.Verdict
+		handled   int
+		unhandled string
+		doubts    []string
+	}{
+		"another message has the id":     {-time.Second, receive.NotHandled, 0, "mine:missing", []string{"another type or key"}},
+		"middleware has changed the key": {0, receive.AllHandled, 1, "", nil},
+	} {
+		verifyTest(t, name, func(a *audit) {
+			m := outbox.Message{ID: uuid.New(), Key: "mine", Type: "step", Payload: []byte("1")}
+			a.send(m)
+			var created int64
+			a.must(a.p.o.DB().QueryRowContext(a.t.Context(), "SELECT created_at FROM "+a.p.o.Tables().Prefix+"_done").Scan(&created))
+			m.Topic, m.Key = "steps", "other"
+			attributes, err := cloudevents.Attributes("/other", &relay.Message{Message: m, CreatedAt: time.UnixMicro(created).Add(c.shift)})
+			a.must(err)
+			a.store(receive.Delivery{Attributes: attributes, Body: m.Payload, UniqueID: true})
+			a.handle()
+			a.want(c.verdict, c.handled, c.unhandled, c.doubts...)
+		})
+	}
 }
 
 func TestVerifyLooksBehindAHandlersRecord(t *testing.T) {

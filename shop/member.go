@@ -144,6 +144,9 @@ func (m *Member) status() Status {
 		if m.subscribers != nil {
 			s.Subscribers = new(*m.subscribers)
 			s.Subscribers.List = slices.Clone(m.subscribers.List)
+			if awaited := m.subscribers.Awaited; awaited != nil {
+				s.Subscribers.Awaited = new(*awaited)
+			}
 		}
 	}
 	return s

@@ -50,7 +50,7 @@
 //	outbox.relays.unaware               relays that ignore pauses, paces and longest ages
 //	outbox.inbox.messages               inbox outcomes
 //
-// An outbox that has enabled subscribers adds these, the first four by subscriber:
+// An outbox that has enabled subscribers adds these, the first four by subscriber. One that is still awaited has an empty name:
 //
 //	outbox.subscriber.lag               age of the first message that it has not passed
 //	outbox.subscriber.unread            messages of all topics that it has not passed

@@ -7,6 +7,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // subscriberGauges reports an outbox's subscribers. An outbox that has not enabled them has no series.
@@ -41,7 +42,7 @@ func (g subscriberGauges) observe(observer metric.Observer, s *outbox.Subscriber
 	}
 	observer.ObserveInt64(g.unknown, 0, name)
 	observer.ObserveFloat64(g.maxLag, s.MaxLag.Seconds(), name)
-	for _, sub := range s.List {
+	for _, sub := range (statusreport.Subscribers{Subscribers: *s}).Readers() {
 		of := with(attribute.String("subscriber", sub.Name))
 		observer.ObserveFloat64(g.lag, sub.Lag.Seconds(), of, name)
 		observer.ObserveFloat64(g.lastRead, sub.LastRead.Seconds(), of, name)

@@ -98,7 +98,7 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 		return reading{}, cmp.Or(p.box.Check(ctx), err) // the error of Check has a remedy
 	}
 	found, problems, warnings := p.inspect(ctx)
-	r := reading{Condition: statusreport.Condition{Stats: now.stats, Waits: now.waits, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx)}, Server: found.Server, Limit: now.limit}
+	r := reading{Condition: statusreport.Condition{Stats: now.stats, Waits: now.waits, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx, now.stats)}, Server: found.Server, Limit: now.limit}
 	if r.State() == statusreport.Moved {
 		r.Stats, r.Waits, r.Consumer = outbox.Stats{}, nil, statusreport.Consumer{}
 		return r, nil

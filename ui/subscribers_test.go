@@ -23,7 +23,7 @@ func TestSubscribersOverview(t *testing.T) {
 	uitest.Silence(t, box, 49*time.Hour)
 	uitest.Subscribe(t, box, "billing", 3, "orders")
 	text := c.get("/")
-	c.sees(text, "Nothing needs a person", "badge reading", "badge silent", "orders, &lt;i&gt;refunds", "has stopped reading", "<code>"+remove, "--prefix outbox</code>",
+	c.sees(text, "has unread messages, and last read 49h", "badge reading", "badge silent", "orders, &lt;i&gt;refunds", "has stopped reading", "<code>"+remove, "--prefix outbox</code>",
 		`"Lag" class="n">2 d 2 h<`, `"Unread" class="n">2<`, `"Last read" class="n">2 d 1 h ago<`, "waits up to 7 d")
 	c.misses(text, "<b>", "<i>", "\u202e")
 

@@ -49,7 +49,7 @@ var functions = template.FuncMap{
 
 // counts reports whether an action in the audit log changes a number of messages.
 func counts(action string) bool {
-	return !actions[action].scoped && action != outbox.ActionRemoveSubscriber
+	return !actions[action].scoped && action != outbox.ActionRemoveSubscriber && action != outbox.ActionClosePosition
 }
 
 // failureOf returns a message's reason, unless it only says why the message waits, or that it has expired.

@@ -74,6 +74,44 @@ func awaitRead(p *cmdtest.Running, producer *cmdtest.Shell, name string) {
 	})
 }
 
+func TestEraseNamesTheSubscriber(t *testing.T) {
+	t.Parallel()
+	producer, consumer := newProducer(t), cmdtest.Migrated(t)
+	announce(producer, "orders", 1, "a")
+	producer.Says(cli.ExitOK, "erase --key a", "0 messages erased", "1 left", "the first subscriber has yet to come")
+	subscribe(consumer, producer, "billing", "topics=orders", "--name", "billing")
+	announce(producer, "orders", 1, "a")
+	producer.Says(cli.ExitOK, "erase --key a", "1 message erased", "1 left", `subscriber "billing"`, "--remove billing")
+	producer.OK("", "subscribers", "--remove", "billing")
+	producer.Says(cli.ExitOK, "erase --key a", "1 message erased", "1 erased earlier")
+}
+
+func TestMigrateRaisesTheCounterForSubscribers(t *testing.T) {
+	t.Parallel()
+	producer, consumer := newProducer(t), cmdtest.Migrated(t)
+	announce(producer, "orders", 3, "a")
+	subscribe(consumer, producer, "billing", "topics=orders", "--name", "billing")
+	producer.Says(cli.ExitOK, "purge --older-than 0", "3 messages purged")
+	execSQL(producer, "DELETE FROM sqlite_sequence") // as in a copy of the rows
+	producer.OK("", "migrate")
+	announce(producer, "orders", 2, "a")
+	if list := subscribersOf(producer).Subscribers; list[0].Unread != 2 {
+		t.Errorf("got %+v, want 2 unread messages", list)
+	}
+}
+
+func TestClosePositionRefuses(t *testing.T) {
+	t.Parallel()
+	producer, consumer := newProducer(t), cmdtest.Migrated(t)
+	subscribe(consumer, producer, "billing", "topics=orders", "--name", "billing")
+	consumer.Env["OUTBOX_PRODUCER"] = producer.Env["OUTBOX_DSN"]
+	consumer.Says(cli.ExitFailed, "close-position --topic orders", "do not all publish to a broker")
+	producer.OK("", "relay", "--publish", cmdtest.Migrated(t).Env["OUTBOX_DSN"]+"#prefix=outbox", "--until-empty")
+	consumer.Says(cli.ExitUsage, "close-position --topic order", "has never subscribed")
+	consumer.Says(cli.ExitOK, "close-position --topic orders", `the positions in "orders" are closed`)
+	consumer.Says(cli.ExitOK, "audit", "close position")
+}
+
 func TestEnableSubscribers(t *testing.T) {
 	t.Parallel()
 	s := cmdtest.Migrated(t)

@@ -19,12 +19,10 @@ type mark struct {
 	top int64
 }
 
-const offsetForm = "%d at %d in %d"
-
 // offset returns the mark as a position's offset. If rows above the position are stored, the offset is unique. A batch
 // then fails if the database has lost the one before, whatever other instances have stored since.
 func (m mark) offset() string {
-	offset := fmt.Sprintf(offsetForm, m.Pos, m.At, m.generation)
+	offset := fmt.Sprintf(position.SubscribedForm, m.Pos, m.At, m.generation)
 	if m.top > m.Pos {
 		offset += fmt.Sprintf(" to %d #%08x", m.top, rand.Uint32())
 	}
@@ -51,7 +49,7 @@ func (n note) String() string {
 // parse reads a stored position.
 func parse(p position.Position) (m mark, n note, _ error) {
 	const required = 3
-	fields, _ := fmt.Sscanf(p.Offset, offsetForm+" to %d", &m.Pos, &m.At, &m.generation, &m.top)
+	fields, _ := fmt.Sscanf(p.Offset, position.SubscribedForm+" to %d", &m.Pos, &m.At, &m.generation, &m.top)
 	m.top = max(m.top, m.Pos)
 	if _, err := fmt.Sscanf(p.Note, noteForm, &n.start, &n.unkept, &n.milestone.Pos, &n.milestone.At); err != nil || fields < required {
 		return m, n, fmt.Errorf("the position of the topic %q in the consumer's table of controls is damaged: delete that row, and the topic is read again", p.Topic)

@@ -3,6 +3,7 @@ package subscription
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -25,6 +26,7 @@ const (
 type reporter struct {
 	source         *Source
 	sink           receive.Sink
+	log            *slog.Logger
 	name, identity string
 
 	mu      sync.Mutex
@@ -36,12 +38,15 @@ type reporter struct {
 	told    int64     // what the sink last got, or -1
 	sent    mark      // what the producer last got
 	sentAt  time.Time
-
-	strangerAt time.Time // when another consumer last had the name; only run uses it
+	// sharedUntil is in the future if another database has lately had the name.
+	sharedUntil time.Time
 }
 
 // begin reports a position that the source has checked.
 func (r *reporter) begin(ctx context.Context, feed *donelog.Feed, at mark) error {
+	if _, _, err := r.reported(ctx, feed); err != nil {
+		return err
+	}
 	if err := r.send(ctx, feed, at); err != nil {
 		return err
 	}
@@ -128,42 +133,65 @@ func (r *reporter) due(age time.Duration) (*donelog.Feed, mark, bool) {
 	return r.feed, r.stored, r.feed != nil && !r.standby && (r.stored != r.sent || time.Since(r.sentAt) >= age)
 }
 
-// renew is like send. It also fails while another database reports under the same name.
+// renew is like send. It first looks whether another database reports under the same name.
 func (r *reporter) renew(ctx context.Context, feed *donelog.Feed, at mark) error {
 	last, found, err := r.reported(ctx, feed)
+	if found && last.Identity != r.identity {
+		if r.sharedFor() == 0 {
+			r.log.WarnContext(ctx, "a consumer with another database subscribes under this name too: give each its own name", "name", r.name)
+		}
+		r.share(2 * idleReport)
+	}
 	if err == nil {
 		err = r.send(ctx, feed, at)
 	}
 	if err != nil {
 		return fmt.Errorf("report the progress: %w", err)
 	}
-	if found && last.Identity != r.identity {
-		r.strangerAt = time.Now()
-	}
-	if time.Since(r.strangerAt) < 2*idleReport {
-		return fmt.Errorf("a consumer with another database subscribes as %q too, so the producer's purge may not wait for this one: give one of them another name", r.name)
-	}
 	return nil
 }
 
-// reported returns the last report under the source's name.
+// share makes the reports say for a while that the name is shared.
+func (r *reporter) share(d time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if until := time.Now().Add(d); until.After(r.sharedUntil) {
+		r.sharedUntil = until
+	}
+}
+
+func (r *reporter) sharedFor() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return max(time.Until(r.sharedUntil), 0)
+}
+
+// reported returns the last report under the source's name, and learns from it whether that name is shared.
 func (r *reporter) reported(ctx context.Context, feed *donelog.Feed) (_ control.Progress, found bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	producer := r.source.producer
 	all, err := feed.Subscribers(ctx, engine.Of(producer), producer.DB())
 	if i := slices.IndexFunc(all, func(p control.Progress) bool { return p.Name == r.name }); i >= 0 {
+		if left := all[i].SharedFor - all[i].Seen; left >= time.Second { // another instance may have seen the other database
+			r.share(left - time.Second) // so that it ends, however often instances pass it on
+		}
 		return all[i], true, nil
 	}
 	return control.Progress{}, false, r.source.wrap(ctx, err)
 }
 
-// send reports a position to the producer.
+// send reports a stored position to the producer.
 func (r *reporter) send(ctx context.Context, feed *donelog.Feed, at mark) error {
+	return r.write(ctx, feed, at, true)
+}
+
+// write is like send, also for a position that is about to be stored.
+func (r *reporter) write(ctx context.Context, feed *donelog.Feed, at mark, stored bool) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	producer := r.source.producer
-	p := control.Progress{Name: r.name, Identity: r.identity, Topics: r.source.cfg.Topics, Log: feed.ID, Generation: at.generation, Place: at.Place}
+	p := control.Progress{Name: r.name, Identity: r.identity, SharedFor: r.sharedFor(), Topics: r.source.cfg.Topics, Log: feed.ID, Generation: at.generation, Place: at.Place, Stored: stored}
 	if err := p.Report(ctx, engine.Of(producer), producer.DB()); err != nil {
 		return r.source.wrap(ctx, err)
 	}

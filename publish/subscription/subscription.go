@@ -12,6 +12,7 @@ package subscription
 //
 //	follow.go    the loop that reads and stores, and the standby
 //	resume.go    where it begins, and the losses that it finds there
+//	others.go    other sources of the consumer that have its positions or its topics
 //	position.go  how a position is stored
 //	report.go    what the producer and the sink learn of the progress
 //
@@ -22,6 +23,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -37,7 +39,7 @@ import (
 
 // SourceConfig configures a [Source].
 type SourceConfig struct {
-	// Topics are the topics to read, exactly as the producer enqueues them: at least one, and at most 256. A topic that is added
+	// Topics are the topics to read, exactly as the producer enqueues them: at least one, at most 256, and no pattern. A topic that is added
 	// later begins at the consumer's start, or at the oldest message.
 	Topics []string
 	// Name is the subscriber's name at the producer. No other database, and no other source of this consumer, may use it
@@ -47,7 +49,10 @@ type SourceConfig struct {
 	Source string
 }
 
-const maxTopics = 256
+const maxTopics, longestTopic = 256, 255
+
+// pattern matches the wildcards of Kafka, NATS, RabbitMQ and MQTT. A name such as "c#" has none.
+var pattern = regexp.MustCompile(`\*|^\^|(^|[./])[>#+]($|[./])`)
 
 func (c *SourceConfig) check() error {
 	errs := []error{cloudevents.CheckSource(c.Source)}
@@ -59,6 +64,14 @@ func (c *SourceConfig) check() error {
 		errs = append(errs, fmt.Errorf("SourceConfig.Topics has %d topics, the limit is %d", len(c.Topics), maxTopics))
 	case slices.ContainsFunc(c.Topics, func(t string) bool { return t == "" || !isText(t) }):
 		errs = append(errs, fmt.Errorf("SourceConfig.Topics must be text that is not empty, got %q", c.Topics))
+	}
+	for _, topic := range c.Topics {
+		switch {
+		case len(topic) > longestTopic:
+			errs = append(errs, fmt.Errorf("SourceConfig.Topics has a name of %d bytes, but no message's topic has more than %d", len(topic), longestTopic))
+		case pattern.MatchString(topic):
+			errs = append(errs, fmt.Errorf("SourceConfig.Topics has the pattern %q, but a subscription takes none: name each topic exactly as the producer enqueues it", topic))
+		}
 	}
 	if len(c.Name) > inbox.MaxConsumer || !isText(c.Name) {
 		errs = append(errs, fmt.Errorf("SourceConfig.Name must be text of at most %d bytes", inbox.MaxConsumer))

@@ -193,13 +193,19 @@ func TestNewSourceRefuses(t *testing.T) {
 	for text, cfg := range map[string]subscription.SourceConfig{
 		"must name each topic":       {},
 		"must be text that is not":   {Topics: []string{"orders", ""}},
+		`the pattern "orders.*"`:     {Topics: []string{"orders.*"}},
+		`the pattern "orders.>"`:     {Topics: []string{"orders.>"}},
+		`the pattern "#"`:            {Topics: []string{"#"}},
+		`the pattern "a/+/b"`:        {Topics: []string{"a/+/b"}},
+		`the pattern "^orders"`:      {Topics: []string{"^orders"}},
+		"a name of 256 bytes":        {Topics: []string{strings.Repeat("a", 256)}},
 		"the limit is 256":           {Topics: many},
 		"SourceConfig.Name must be ": {Topics: many[:1], Name: "\xff"},
 	} {
 		_, err := subscription.NewSource(p.Outbox, cfg)
 		says(t, err, outbox.ErrInvalid, text)
 	}
-	_, err := subscription.NewSource(p.Outbox, subscription.SourceConfig{Topics: many[:256]})
+	_, err := subscription.NewSource(p.Outbox, subscription.SourceConfig{Topics: append(many[:253], "c#", "c++", "a->b")})
 	check(t, err)
 }
 
@@ -402,8 +408,19 @@ func TestErasedMessagesAreCounted(t *testing.T) {
 		p := enabled(t)
 		p.publish("gone", "secret", "secret")
 		p.publish("k", "kept")
-		_, err := p.Erase(t.Context(), "gone")
-		check(t, err)
+		erase := func(want outbox.Erasure) {
+			t.Helper()
+			if got, err := p.Erase(t.Context(), "gone"); err != nil || got != want {
+				t.Errorf("got %+v (%v), want %+v", got, err, want)
+			}
+		}
+		erase(outbox.Erasure{Left: 2, Unread: 2}) // the first subscriber is awaited
+		other := control.Progress{Name: "other", Topics: []string{"orders"}, Place: donelog.Place{Pos: 1}}
+		check(t, other.Report(t.Context(), engine.Of(p.Outbox), p.DB()))
+		erase(outbox.Erasure{Erased: 1, Left: 1, Unread: 1, UnreadBy: "other"})
+		other.Topics = []string{"refunds"}
+		check(t, other.Report(t.Context(), engine.Of(p.Outbox), p.DB()))
+		erase(outbox.Erasure{Erased: 1, Earlier: 1})
 		s, stop := p.subscribe("")
 		s.await(t, "all messages", func() bool { return s.caughtUp })
 		stop()
@@ -444,14 +461,58 @@ func TestUnseenMessagesAreALoss(t *testing.T) {
 func TestTwoDatabasesWithOneName(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p := enabled(t)
+		shared := func() bool {
+			all, err := p.Subscribers(t.Context())
+			check(t, err)
+			return all.List[0].Shared
+		}
 		first, _ := p.subscribe("first")
 		<-time.After(time.Second)
 		p.subscribe("first") // another instance
 		<-time.After(2 * time.Minute)
-		first.await(t, "no warning", func() bool { return first.warning == nil })
+		if shared() {
+			t.Error("two instances count as two databases")
+		}
 		_, stop := p.subscribe("second")
-		first.await(t, "a warning", func() bool { return strings.Contains(fmt.Sprint(first.warning), "another name") })
+		first.await(t, "the producer to know", shared)
+		p.publish("k", "1")
+		<-time.After(time.Minute)
+		if n, err := p.Purge(t.Context(), 0, 0); n > 0 || err != nil {
+			t.Errorf("the purge has taken %d messages (%v), which one of the two may lack", n, err)
+		}
 		stop()
-		first.await(t, "the warning to end", func() bool { return first.warning == nil })
+		first.await(t, "the producer to forget", func() bool { return !shared() && first.warning == nil })
+	})
+}
+
+// slow is a keeper that calls a function after its first read.
+type slow struct {
+	position.Keeper
+	after func()
+}
+
+func (k *slow) Read(ctx context.Context) (position.Snapshot, error) {
+	snapshot, err := k.Keeper.Read(ctx)
+	if after := k.after; after != nil {
+		k.after = nil
+		after()
+	}
+	return snapshot, err
+}
+
+func TestSlowInstanceReportsNoLoss(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, quick := enabled(t), &subscriber{Keeper: lasting{new(position.Memory)}}
+		p.publish("k", "1")
+		p.restart(quick)
+		s := &subscriber{Keeper: &slow{quick.Keeper, func() {
+			p.publish("k", "2", "3")
+			p.restart(quick)
+			p.purgeAll()
+		}}}
+		p.restart(s)
+		if len(quick.bodies) != 3 || len(s.losses) > 0 {
+			t.Errorf("the quick instance has %q, and the slow one reports %+v", quick.bodies, s.losses)
+		}
 	})
 }

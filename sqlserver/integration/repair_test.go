@@ -134,5 +134,8 @@ func TestRowSecurity(t *testing.T) {
 			defer f.Exec(`DROP SECURITY POLICY {schema}.[tenants]; DROP FUNCTION {schema}.[admit]`)
 		}
 		f.Says(f.Inspect().Warnings, "policy [tenants] filters {ready}")
+		filters, err := f.Resolved().Filters(t.Context(), f.DB, "{done}", "{ready}")
+		f.OK(err)
+		f.Is("filters", len(filters), 1)
 	})
 }

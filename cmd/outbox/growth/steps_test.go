@@ -150,6 +150,7 @@ var steps = []step{
 	{need: linear, line: "relay --prefix moved --publish subscribers: --take-over database --until-empty --batch 100", analyze: true},
 	{need: linear, line: "receive --prefix billing --from $DSN#prefix=moved&topics=news --http 127.0.0.1:0", analyze: true, visit: caughtUp, says: `stored=$N\b`},
 	{need: linear, line: "subscribers --prefix moved", says: `billing`},
+	{need: flat, line: "close-position --from $DSN#prefix=moved --to $DSN#prefix=billing --topic news", code: cli.ExitFailed, says: `to a broker`},
 	{need: linear, line: "subscribers --prefix moved --remove billing", says: `is removed`},
 	{need: linear, line: "purge --prefix moved --older-than 0 --dry-run", says: `\d{4}`},
 	{need: linear, line: "purge --prefix moved --older-than 0", says: `\d{4}`},

@@ -27,6 +27,8 @@ const (
 	LostType = "outbox.lost"
 	// ReasonHeader is the header that says why a message could not be decoded, or what was lost.
 	ReasonHeader = "outbox-reason"
+	// JobHeader marks a message that a service has enqueued for its own consumer. A receiver removes it.
+	JobHeader = "outbox-job"
 	// DeliveryHeader is the header that holds an undecodable message as the broker had it, except for its body.
 	DeliveryHeader = "outbox-delivery"
 )

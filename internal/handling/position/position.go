@@ -1,6 +1,7 @@
 // Package position keeps how far a consumer has read a broker's log. A position lives in the consumer's database, and
 // moves in the transaction that stores its messages. So a database that loses commits loses their positions too.
 // table.go stores them in the control table. memory.go serves a source that runs without a receiver.
+// subscribed.go has what others must know about a subscription's positions.
 package position
 
 import (
@@ -51,6 +52,8 @@ type Position struct {
 	Offset string `json:"offset"`
 	// Note holds what else the source knows about the offset, in at most 300 bytes of plain ASCII.
 	Note string `json:"note,omitempty"`
+	// Reader is the subscription that has last moved the position. It is empty for other sources, and for 0.9.0.
+	Reader Reader `json:"reader,omitempty"`
 	// Moved is when the position was last written, by the database's clock. But see [Move.Asked].
 	Moved time.Time `json:"moved"`
 	// Skip reports whether an operator has told the consumer to go on where its group is. The next move clears it.
@@ -80,6 +83,7 @@ type Move struct {
 	Key
 	From, To  string
 	Note      string
+	Reader    Reader
 	Undecided bool
 	// Asked is when the source last asked where the group is. If a receiver without positions has run since, the
 	// position gets this time and so stays stale. Leave it zero if no other receiver can read the partition.
@@ -88,7 +92,7 @@ type Move struct {
 
 // result returns the position that the move leaves.
 func (m Move) result(moved time.Time) Position {
-	return Position{Key: m.Key, Offset: m.To, Note: m.Note, Undecided: m.Undecided, Moved: moved}
+	return Position{Key: m.Key, Offset: m.To, Note: m.Note, Reader: m.Reader, Undecided: m.Undecided, Moved: moved}
 }
 
 // Apply makes the move in a map of positions, or fails with [ErrElsewhere].
@@ -115,6 +119,8 @@ type Snapshot struct {
 	// Owners names the receivers that have reported to this database in about the last day. A running receiver
 	// reports every five seconds.
 	Owners []string
+	// Receivers holds what those have reported.
+	Receivers []Receiver
 }
 
 // A Keeper holds the positions for one instance of a consumer. It is safe for concurrent use.

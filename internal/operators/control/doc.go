@@ -11,6 +11,8 @@
 //   - rivals.go finds the relays beside which a new one must not start. settings.go stores the retentions and the destination.
 //   - handlers.go stores the mark of a consumer's handlers, which a takeover deletes.
 //   - wronghash.go stores the last wrong hash, and retention.go the warning that a relay deletes published messages.
-//   - log.go stores that subscribers are enabled, and subscribers.go their progress. purge.go purges, and unread.go spares what they have not read.
+//   - log.go stores that subscribers are enabled, and subscribers.go their progress. readers.go says whom published rows are kept for.
+//   - purge.go purges, and unread.go spares what those readers have not read.
+//   - types.go stores the types that a consumer's instances handle.
 //   - states.go lists the states of the messages that are not done.
 package control

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -17,7 +18,7 @@ const logName = "log"
 
 // Log says that subscribers may read the done table. It is zero if they are not enabled.
 type Log struct {
-	// ID tells the log from all others. A move and a restore keep it.
+	// ID tells the log from all others. A move and a restore keep it, and a new identity does not.
 	ID string `json:"id"`
 	// Generation counts the moves. Each move renumbers the rows.
 	Generation int `json:"generation"`
@@ -46,6 +47,24 @@ func ReadLog(ctx context.Context, c dialect.Controller, db dialect.DB) (Log, err
 func (l Log) Replace(ctx context.Context, c dialect.Controller, db dialect.DB, next Log) (ok bool, err error) {
 	value, _ := json.Marshal(next) // it cannot fail
 	return c.Swap(ctx, db, l.Number, dialect.Entry{Kind: dialect.RuleKind, Name: logName, Value: string(value), Number: newNumber()})
+}
+
+// RenewLog gives the log a new ID, if there is one. It then awaits its first subscriber again.
+func RenewLog(ctx context.Context, c dialect.Controller, db dialect.DB) error {
+	for {
+		l, err := ReadLog(ctx, c, db)
+		if err != nil || !l.Enabled() {
+			return err
+		}
+		if err := setFirst(ctx, c, db, nil); err != nil {
+			return err
+		}
+		next := l
+		next.ID = rand.Text()
+		if ok, err := l.Replace(ctx, c, db, next); ok || err != nil {
+			return err
+		}
+	}
 }
 
 // Watched names the entries that each poll of a subscriber reads: the log, its mark in [Cuts], the report of

@@ -31,6 +31,7 @@ type Settings struct {
 	Destination Brokers
 
 	destinationNumber int64
+	first             first
 }
 
 // ReadSettings returns the stored settings.
@@ -38,9 +39,13 @@ func ReadSettings(ctx context.Context, c dialect.Controller, db dialect.DB) (Set
 	entries, err := c.Entries(ctx, db, SettingKind)
 	s := Settings{Retention: time.Duration(number(entries, retentionName)), InboxRetention: time.Duration(number(entries, inboxRetentionName))}
 	for _, e := range entries {
-		if e.Name == destinationName {
+		switch e.Name {
+		case destinationName:
 			s.destinationNumber = e.Number
 			_ = json.Unmarshal([]byte(e.Value), &s.Destination) // the next relay replaces an entry that is not readable
+		case firstName:
+			s.first.number = e.Number
+			_ = json.Unmarshal([]byte(e.Value), &s.first) // otherwise the purge waits
 		}
 	}
 	return s, err

@@ -25,18 +25,23 @@ type Progress struct {
 	Name string `json:"subscriber"`
 	// Identity tells the subscriber's database from that of another with the same name. It may be empty.
 	Identity string `json:"identity,omitempty"`
-	// Topics may lack the last ones of a long list.
+	// SharedFor is above 0 if another database has lately reported under this name too. It is how long the next reports must say so.
+	SharedFor time.Duration `json:"shared_for,omitempty"`
+	// Topics are sorted, and may lack the last ones of a long list.
 	Topics []string `json:"topics"`
 	// Place is the subscriber's position in a generation of the log with the ID Log.
 	Log        string `json:"log"`
 	Generation int    `json:"generation"`
 	sqlrepair.Place
+	// Stored reports whether the subscriber's database has a position in each topic. It has none at its first report.
+	Stored bool `json:"stored,omitempty"`
 	// Overrun is set by a move, if the source had purged rows that the subscriber had not read.
 	Overrun bool `json:"overrun,omitempty"`
 	// Seen is the age of the report.
 	Seen time.Duration `json:"-"`
 
-	owner string
+	owner   string
+	partial bool // Topics may lack some
 }
 
 // IsProgress reports whether a report is a subscriber's, and not that of one of the outbox's own receivers.
@@ -58,6 +63,9 @@ func (p Progress) IsOverrun(cuts Cuts) bool { return p.Overrun || cuts[p.Generat
 
 // Delete deletes a report that [Log.Subscribers] has returned.
 func (p Progress) Delete(ctx context.Context, e *engine.Engine, db dialect.DB) error {
+	if err := setFirst(ctx, e, db, &first{Came: true}); err != nil {
+		return err
+	}
 	return sqlrepair.New(e.SQL(), db).DeleteReport(ctx, p.owner)
 }
 
@@ -77,6 +85,7 @@ func (l Log) Subscribers(ctx context.Context, e *engine.Engine, db dialect.DB) (
 			continue
 		}
 		p.Name, p.Seen, p.owner = cmp.Or(p.Name, strings.TrimPrefix(r.Owner, subscriberPrefix)), r.Seen, r.Owner
+		p.partial = len(p.Topics) == 0 || len(r.Text) > dialect.MaxEntry/2
 		list = append(list, p)
 	}
 	slices.SortFunc(list, func(a, b Progress) int { return strings.Compare(a.Name, b.Name) })

@@ -11,7 +11,7 @@
 // walk.go lists the entries, messages.go reads their content, and topics.go notices a mistyped topic. Package sqlrepair has the statements.
 //
 // A subscriber follows the log by pos instead, which needs an index. enable.go prepares the outbox for that, feed.go finds
-// where to begin, and reader.go and gaps.go read on from there.
+// where to begin, and reader.go and gaps.go read on from there. subscribed.go says how far a consumer has come.
 package donelog
 
 import (
@@ -34,6 +34,8 @@ type Log struct {
 	Opened int64
 	// Page is the most rows in one read. Tests make it smaller.
 	Page int
+	// Filters describes the row policies that may hide a part of the log.
+	Filters []string
 
 	engine   *engine.Engine
 	db       dialect.DB
@@ -78,12 +80,21 @@ func open(ctx context.Context, e *engine.Engine, db dialect.DB, roles ...engine.
 				return err
 			}
 		}
+		if err := l.readFilters(ctx); err != nil {
+			return err
+		}
 		asked := time.Now()
 		now, err := l.tables.Now(ctx)
 		l.Opened, l.openedAt, l.lag = now, time.Now(), asked.Sub(time.UnixMicro(now))
 		return err
 	})
 	return l, err
+}
+
+// readFilters sets Filters. It fails if a policy hides a whole table.
+func (l *Log) readFilters(ctx context.Context) (err error) {
+	l.Filters, err = l.engine.Filters(ctx, l.db, "{ready}", "{parked}", "{done}", "{lane}", "{control}")
+	return err
 }
 
 // From converts the beginning of a span to the log's time. If the database's clock is behind ours, the span begins earlier by as much.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/internal/operators/control"
 )
@@ -36,12 +37,8 @@ func Enable(ctx context.Context, e *engine.Engine, db dialect.DB, maxLag time.Du
 		if !old.Enabled() {
 			err = l.refuseUnfit(ctx, state)
 		}
-		var cuts control.Cuts
 		if err == nil {
-			cuts, err = control.ReadCuts(ctx, e, db)
-		}
-		if err == nil {
-			err = PreparePos(ctx, e, db, cuts[old.Generation].Pos)
+			err = prepare(ctx, e, db, old)
 		}
 		if err == nil && !old.Enabled() {
 			err = l.refuseRepeats(ctx)
@@ -59,6 +56,39 @@ func Enable(ctx context.Context, e *engine.Engine, db dialect.DB, maxLag time.Du
 		}
 		maxLag = 0 // if another call was faster, its cap is as good
 	}
+}
+
+// Migrate lets subscribers go on after a copy of the outbox. A user who may not do that gets a warning, and no error.
+func Migrate(ctx context.Context, e *engine.Engine, db dialect.DB) (warning string, _ error) {
+	if indexed, err := hasPosIndex(ctx, e, db); !indexed { // it has no subscribers, so no user meets a denial
+		return "", err
+	}
+	log, err := control.ReadLog(ctx, e, db)
+	if err == nil && log.Enabled() {
+		err = prepare(ctx, e, db, log)
+	}
+	switch denied := err != nil && (e.SQL().Denied(err) || e.Dialect.Classify(err) == dialect.Missing); { // a server may hide a denied table
+	case !denied:
+		return "", err
+	case log.Enabled():
+		return fmt.Sprintf("the done table cannot be checked or repaired for its subscribers: run `outbox migrate` as the tables' owner: %v", err), nil
+	}
+	return "", nil
+}
+
+// prepare prepares the done table for a log. It raises the counter of an enabled one above every pos that the log has ever had.
+func prepare(ctx context.Context, e *engine.Engine, db dialect.DB, log control.Log) (err error) {
+	var last int64
+	if log.Enabled() {
+		if last, err = sqlrepair.New(e.SQL(), db).LastPos(ctx); err != nil {
+			return err
+		}
+	}
+	cuts, err := control.ReadCuts(ctx, e, db)
+	if err != nil {
+		return err
+	}
+	return PreparePos(ctx, e, db, max(last, cuts[log.Generation].Pos))
 }
 
 func hasPosIndex(ctx context.Context, e *engine.Engine, db dialect.DB) (bool, error) {

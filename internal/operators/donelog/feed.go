@@ -23,6 +23,8 @@ type Feed struct {
 	control.Log
 	// Unkept changes when a relay has deleted what it has published; see [control.Gaps].
 	Unkept int64
+	// Short reports whether the log lacked some of the outbox's messages when the feed was opened.
+	Short bool
 
 	log *Log
 }
@@ -53,7 +55,7 @@ func OpenFeed(ctx context.Context, e *engine.Engine, db dialect.DB) (*Feed, erro
 			return fmt.Errorf("%w: the producer's done table has lost its index on pos: %s", engine.ErrNotReady, control.EnableRemedy)
 		}
 		gaps, err := control.ReadGaps(ctx, e, db)
-		f.Unkept = gaps.Unkept
+		f.Unkept, f.Short = gaps.Unkept, gaps != control.Gaps{}
 		return err
 	})
 }
@@ -70,6 +72,12 @@ func (f *Feed) StillUnkept(ctx context.Context) (bool, error) {
 	})
 	return slices.ContainsFunc(slices.Collect(maps.Values(followers)), func(f control.Follower) bool { return !f.SparesUnread }), err
 }
+
+// Filters returns [Log.Filters], as it was when the feed was opened, or at the last [Feed.Refilter].
+func (f *Feed) Filters() []string { return f.log.Filters }
+
+// Refilter reads the row policies again.
+func (f *Feed) Refilter(ctx context.Context) error { return f.log.readFilters(ctx) }
 
 // From is like [Log.From].
 func (f *Feed) From(since time.Time) int64 { return f.log.From(since) }
@@ -201,10 +209,4 @@ func (f *Feed) Audit(ctx context.Context, last Milestone, pos int64) (next Miles
 }
 
 // LastPos returns the highest pos, as a hint. Unlike a reader's methods, it is safe for concurrent use.
-func (f *Feed) LastPos(ctx context.Context) (pos int64, _ error) {
-	err := f.log.read(ctx, func(ctx context.Context) (err error) {
-		pos, err = f.log.tables.LastPos(ctx)
-		return err
-	})
-	return pos, err
-}
+func (f *Feed) LastPos(ctx context.Context) (int64, error) { return f.log.LastPos(ctx) }

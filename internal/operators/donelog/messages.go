@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
@@ -44,6 +45,18 @@ func (l *Log) Messages(ctx context.Context, ids [][16]byte) (map[[16]byte]dialec
 		messages[id] = found[id].Row
 	}
 	return messages, nil
+}
+
+// CreatedAt returns when the done rows of some ids were enqueued, by their pos.
+func (l *Log) CreatedAt(ctx context.Context, ids [][16]byte) (map[int64]time.Time, error) {
+	times := make(map[int64]time.Time, len(ids))
+	return times, l.lookUp(ctx, ids, func(ctx context.Context, part [][16]byte) error {
+		rows, err := l.tables.Lookup(ctx, dialect.DoneTable, dialect.Filter{IDs: part})
+		for i := range rows {
+			times[rows[i].Pos] = time.UnixMicro(rows[i].Created)
+		}
+		return err
+	})
 }
 
 // merge joins two rows of one message. The first may be zero.

@@ -167,14 +167,14 @@ func (l *Log) placeReplays(ctx context.Context, page []Entry, span Span) ([]Entr
 	return kept, err
 }
 
-// LastPublished returns the time of each id's last publication.
-func (l *Log) LastPublished(ctx context.Context, ids [][16]byte) (map[[16]byte]int64, error) {
+// LastPublished returns the highest pos and the latest time of each id's publications.
+func (l *Log) LastPublished(ctx context.Context, ids [][16]byte) (map[[16]byte]Place, error) {
 	history, err := l.history(ctx, ids)
-	last := make(map[[16]byte]int64, len(history))
+	last := make(map[[16]byte]Place, len(history))
 	for id, rows := range history {
 		for i := range rows {
 			if rows[i].Published {
-				last[id] = max(last[id], rows[i].At)
+				last[id] = Place{Pos: max(last[id].Pos, rows[i].Pos), At: max(last[id].At, rows[i].At)}
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 // Package reception says what a consumer has received, to someone who compares that with a producer's log. It only reads.
 //
 // fates.go says what has become of those messages, and sources.go how far the receivers have read. reach.go sums that up for a consumer that has started late.
+// handover.go says when a subscriber may leave for a broker.
 package reception
 
 import (

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 	"github.com/outbox-suite/outbox/internal/engines/optional"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore"
+	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 )
 
 // Recorded returns those of the ids that the inbox has under a name.
@@ -55,6 +58,32 @@ func (c *Consumer) lookUp(ctx context.Context, name string, ids []string) (found
 		return err
 	})
 	return found, err
+}
+
+// Done returns a done row of each id that has one, unless that is erased.
+func (c *Consumer) Done(ctx context.Context, ids [][16]byte) (map[[16]byte]sqlrepair.Entry, error) {
+	found := make(map[[16]byte]sqlrepair.Entry, len(ids))
+	return found, c.inParts(ctx, len(ids), func(from, to int) error {
+		rows, err := c.tables.LogOf(ctx, ids[from:to])
+		for i := range rows {
+			found[rows[i].ID] = rows[i]
+		}
+		return err
+	})
+}
+
+// SentAt returns when the producer has enqueued each done message, as far as its headers say.
+func (c *Consumer) SentAt(ctx context.Context, ids [][16]byte) (map[[16]byte]time.Time, error) {
+	times := make(map[[16]byte]time.Time, len(ids))
+	return times, c.inParts(ctx, len(ids), func(from, to int) error {
+		found, err := c.tables.Headers(ctx, dialect.DoneTable, ids[from:to])
+		for id, text := range found {
+			var headers struct{ OriginTime time.Time }
+			_ = json.Unmarshal(text, &headers) // the time then stays zero
+			times[id] = headers.OriginTime
+		}
+		return err
+	})
 }
 
 // A rest skips ever more tries of something that fails, up to 63.

@@ -80,7 +80,7 @@ func (c Condition) State() string {
 		return Stalled
 	case len(c.Consumer.Losses) > 0, c.Subscribers.overrun():
 		return Lossy
-	case slices.ContainsFunc(c.Subscribers.List, c.Subscribers.AtRisk):
+	case len(c.Subscribers.atRisk()) > 0:
 		return Behind
 	case c.Age() > TooOld:
 		return Late

@@ -18,7 +18,7 @@ import (
 // Subscribers describes the consumers that read an outbox's log. The zero value describes an outbox that has not enabled them.
 type Subscribers struct {
 	outbox.Subscribers
-	// Unheard reports whether there is none, although the relays publish to nothing else.
+	// Unheard reports whether none is left, although the relays publish to nothing else.
 	Unheard bool
 	// Unknown says why they cannot be read. All else is then zero.
 	Unknown string
@@ -34,13 +34,16 @@ const (
 // silence is how long a subscriber may go without a report. An idle one reports every 30 seconds.
 const silence = 2 * time.Minute
 
+// longSilence is the silence after which unread messages deserve a warning. A deploy takes less.
+const longSilence = time.Hour
+
 // ReadSubscribers reads the subscribers of o. It sends one statement if they are not enabled. Any failure sets
 // [Subscribers.Unknown], but a missing grant is no error.
 func ReadSubscribers(ctx context.Context, o *outbox.Outbox) (Subscribers, error) {
 	all, err := o.Subscribers(ctx)
 	switch {
 	case err == nil:
-		return Subscribers{Subscribers: all, Unheard: all.Enabled && len(all.List) == 0 && lacksBroker(ctx, o)}, nil
+		return Subscribers{Subscribers: all, Unheard: all.Enabled && len(all.List) == 0 && all.Awaited == nil && lacksBroker(ctx, o)}, nil
 	case engine.Of(o).SQL().Denied(err), o.Dialect().Classify(err) == dialect.Missing: // a server may hide a denied table
 		return Subscribers{Unknown: err.Error()}, nil
 	}
@@ -79,14 +82,22 @@ func (s Subscribers) Left(sub outbox.Subscriber) time.Duration {
 	return max(s.MaxLag-sub.Lag, 0)
 }
 
+// Readers returns the subscribers, or the one that is awaited.
+func (s Subscribers) Readers() []outbox.Subscriber {
+	if s.Awaited != nil {
+		return []outbox.Subscriber{*s.Awaited}
+	}
+	return slices.Clone(s.List)
+}
+
 // overrun reports whether the purge has deleted messages that a subscriber had not read.
 func (s Subscribers) overrun() bool {
-	return slices.ContainsFunc(s.List, func(sub outbox.Subscriber) bool { return sub.Overrun })
+	return slices.ContainsFunc(s.Readers(), func(sub outbox.Subscriber) bool { return sub.Overrun })
 }
 
 // atRisk returns the subscribers that are at risk: those that are overrun, and then the slowest first.
 func (s Subscribers) atRisk() []outbox.Subscriber {
-	list := slices.DeleteFunc(slices.Clone(s.List), func(sub outbox.Subscriber) bool { return !s.AtRisk(sub) })
+	list := slices.DeleteFunc(s.Readers(), func(sub outbox.Subscriber) bool { return !s.AtRisk(sub) })
 	slices.SortStableFunc(list, func(a, b outbox.Subscriber) int {
 		switch {
 		case a.Overrun == b.Overrun:
@@ -127,6 +138,10 @@ func (s Subscribers) Risks(place shell.Place) (list []Risk) {
 		default:
 			danger += "waits for it only another " + roughly(left)
 		}
+		if s.Awaited != nil {
+			list = append(list, Risk{s.State(sub), "the first subscriber has yet to come: it " + danger + "; " + ifUnheard})
+			continue
+		}
 		remedy := "see its status and its log"
 		if sub.LastRead > silence {
 			remedy = "it last read " + roughly(sub.LastRead) + " ago: start it, or see its log"
@@ -136,22 +151,36 @@ func (s Subscribers) Risks(place shell.Place) (list []Risk) {
 	return list
 }
 
+const ifUnheard = "the relays publish only to subscribers, so start one; if nobody needs the messages, run the relays with --publish discard:"
+
 // IfAbandoned says how to remove a subscriber of the outbox at place.
 func IfAbandoned(place shell.Place, name string) string {
 	return "if it is abandoned, run " + place.After("subscribers --remove "+shell.Quote(name)).String()
 }
 
-// Warnings says if the subscribers are unknown, if a relay ignores them, or if nobody gets the messages.
-func (s Subscribers) Warnings() []string {
+// Warnings says if the subscribers are unknown, if a relay ignores them, if nobody gets the messages, and which subscribers need a look.
+func (s Subscribers) Warnings() (list []string) {
 	switch {
 	case s.Unknown != "":
-		return []string{"the subscribers cannot be read, so their lag is unknown: " + s.Unknown}
+		list = []string{"the subscribers cannot be read, so their lag is unknown: " + s.Unknown}
 	case len(s.OlderRelays) > 0:
-		return []string{fmt.Sprintf("these relays delete messages without waiting for subscribers: %q: upgrade them", s.OlderRelays)}
+		list = []string{fmt.Sprintf("these relays delete messages without waiting for subscribers: %q: upgrade them", s.OlderRelays)}
 	case s.Unheard:
-		return []string{"the relays publish only to subscribers, and there is none yet: start one before the retention ends, or nobody gets the messages"}
+		list = []string{"the relays publish only to subscribers, and none is left: start one before the retention ends, or nobody gets the messages"}
+	case s.Awaited != nil && !s.AtRisk(*s.Awaited):
+		list = []string{fmt.Sprintf("the relays publish only to subscribers, and there is none yet: the purge waits up to %s for the first", roughly(s.MaxLag))}
 	}
-	return nil
+	for _, sub := range s.List {
+		switch {
+		case s.AtRisk(sub):
+		case sub.LastRead >= longSilence && sub.Unread > 0:
+			list = append(list, fmt.Sprintf("subscriber %q has unread messages, and last read %s ago: start it, or see its log; %s",
+				sub.Name, roughly(sub.LastRead), IfAbandoned(shell.Place{}, sub.Name)))
+		case sub.Shared && sub.LastRead <= silence:
+			list = append(list, fmt.Sprintf("several databases subscribe as %q, so the purge waits for that name as if it had read nothing: give each its own name", sub.Name))
+		}
+	}
+	return list
 }
 
 // Summary describes the subscribers in one line, for a list of outboxes. It is empty if there are none.

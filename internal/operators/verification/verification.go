@@ -1,7 +1,8 @@
 // Package verification joins a span of a producer's log with what a consumer has. It is the body of receive.Verify.
 //
 // It reads a page of the log at a time, and asks package reception about those ids. That leaves one question: is a message
-// that the consumer lacks still on its way? arrival.go answers it, and selection.go applies the filter.
+// that the consumer lacks still on its way? arrival.go answers it. selection.go applies the filter, and namesakes.go finds
+// the ids that the consumer has from other messages.
 package verification
 
 import (
@@ -14,6 +15,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/internal/operators/donelog"
 	"github.com/outbox-suite/outbox/internal/operators/reception"
@@ -196,12 +198,20 @@ func (r *run) judge(ctx context.Context, page []donelog.Entry) error {
 		if err != nil {
 			return r.ofProducer(err)
 		}
+		namesakes, err := r.namesakes(ctx, page, fates)
+		if err != nil {
+			return err
+		}
 		var again []donelog.Entry
 		var m Message
 		var forReport, forHandler bool
 		for i := range page {
 			e, fate := &page[i], fates[i]
 			state, doubt := r.stateOf(e, fate, replays[e.ID])
+			if namesakes[e.Pos] {
+				state = Missing
+				r.unknown[hasNamesake]++
+			}
 			switch {
 			case fate == reception.Absent && r.mayArrive(e, state) && (!r.arrival.known || r.reportWait < reportPatience):
 				again, forReport = append(again, *e), true
@@ -231,10 +241,13 @@ func (r *run) judge(ctx context.Context, page []donelog.Entry) error {
 }
 
 // replays returns when the messages that seem to be missing were last published again. A replay may be on its way.
-func (r *run) replays(ctx context.Context, page []donelog.Entry, fates []reception.Fate) (map[[16]byte]int64, error) {
+func (r *run) replays(ctx context.Context, page []donelog.Entry, fates []reception.Fate) (map[[16]byte]donelog.Place, error) {
 	var ids [][16]byte
 	for i := range page {
-		if fates[i] == reception.Absent && r.log.Latest(page[i].At).Before(r.arrival.passed) {
+		if fates[i] != reception.Absent || r.arrival.all {
+			continue
+		}
+		if state, _ := r.arrival.stateOf(page[i].Topic, page[i].Pos, r.log.Latest(page[i].At)); state == Missing {
 			ids = append(ids, page[i].ID)
 		}
 	}
@@ -263,12 +276,21 @@ func (r *run) wait(ctx context.Context, pause time.Duration, forReport, forHandl
 		return nil
 	}
 	sources, err := r.fates.Sources(ctx)
+	if err != nil {
+		return r.ofConsumer(err)
+	}
 	r.arrival.learn(sources)
-	return r.ofConsumer(err)
+	snapshot, err := position.TableOf(engine.Of(r.To), r.To.DB()).Look(ctx)
+	if err != nil {
+		return r.ofConsumer(err)
+	}
+	positions, err := r.log.Positions(ctx, snapshot)
+	r.arrival.learnPositions(snapshot, positions)
+	return r.ofProducer(err)
 }
 
 // stateOf returns a message's state, and the reason if that is unknown.
-func (r *run) stateOf(e *donelog.Entry, fate reception.Fate, replayed int64) (State, string) {
+func (r *run) stateOf(e *donelog.Entry, fate reception.Fate, replayed donelog.Place) (State, string) {
 	const forgotten = "messages that are older than the consumer's inbox, and may have been handled"
 	switch fate {
 	case reception.Handled:
@@ -295,8 +317,8 @@ func (r *run) stateOf(e *donelog.Entry, fate reception.Fate, replayed int64) (St
 	case e.At < r.forgotten:
 		return Unknown, forgotten
 	}
-	published := r.log.Latest(max(e.At, replayed))
-	state, doubt := r.arrival.stateOf(published)
+	published := r.log.Latest(max(e.At, replayed.At))
+	state, doubt := r.arrival.stateOf(e.Topic, max(e.Pos, replayed.Pos), published)
 	if state == Missing && published.Before(r.firstRun) { // a restore of an empty database looks the same
 		return Unknown, "messages from before the consumer's first run at " + r.firstRun.UTC().Format(time.RFC3339Nano) +
 			", which it may never have been meant to get (begin the span there, or catch up with --before-first-run if it needs them)"
@@ -316,6 +338,7 @@ func (r *run) doubts(ctx context.Context, span donelog.Span, unsettled int) (dou
 	if misnamed != "" {
 		doubts = append(doubts, misnamed)
 	}
+	doubts = append(doubts, r.log.Filters...)
 	horizon, err := r.log.Horizon(ctx)
 	if err != nil {
 		return nil, r.ofProducer(err)

@@ -116,7 +116,7 @@ func testBacklogOfOneType(f *Fixture) {
 	f.Is("newsletters are set aside", f.Count(`SELECT COUNT(*) FROM {parked}`) > 0, true)
 	awaitWithinLimit("status to see no failure", func() bool { return bool(statusreport.ReadInTurn(ctx, box, outbox.Stats{Retry: 1})) })
 	awaitWithinLimit("status to name the type", func() bool {
-		seen, err := statusreport.DiagnoseConsumer(ctx, box)
+		seen, err := statusreport.DiagnoseConsumer(ctx, box, outbox.Stats{})
 		f.OK(err)
 		return strings.Contains(seen.AtLimit, `"newsletter"`)
 	})

@@ -139,6 +139,7 @@ var tests = []test{
 	{"ArchiveCost", testArchiveCost},
 	{"LogCost", testLogCost},
 	{"SubscriberCost", testSubscriberCost},
+	{"CounterPassesPurgedRows", testCounterPassesPurgedRows},
 	{"PartsCost", testPartsCost},
 	{"ManyKeysOfLane", testManyKeysOfLane},
 	{"Erase", testErase},

@@ -101,6 +101,22 @@ func testSubscriberCost(f *Fixture) {
 	}
 }
 
+// testCounterPassesPurgedRows gives the log a cut that its counter has never reached, as a copy of the rows does.
+func testCounterPassesPurgedRows(f *Fixture) {
+	if !f.enableSubscribers() {
+		return
+	}
+	const cut = 3_000_000_000
+	ctx, box, lease := f.Context(), f.Box(f.DB), f.Claim(1, "me")
+	f.OK(control.MarkCut(ctx, f.Store, f.DB, 0, sqlrepair.Place{Pos: cut, At: 1}))
+	for n := 1; n <= 2; n++ {
+		f.OK(second(box.Migrate(ctx)))
+		f.publishInLane(lease, "a", 1)
+		f.Is("numbers above the cut", f.Count(`SELECT COUNT(DISTINCT pos) FROM {done} WHERE pos > 3000000000`), n)
+	}
+	f.Is("rows", f.Count(`SELECT COUNT(*) FROM {done}`), 2)
+}
+
 // subscribe runs the statements of subscribers, of their purge and of their move. It deletes no row.
 func (f *Fixture) subscribe(tables *sqlrepair.Tables) {
 	ctx, calls := f.Context(), f.pollCalls(tables, 0)

@@ -24,7 +24,7 @@ var groups = []cli.Group{
 		operate.Pause, operate.Resume, operate.Pace, operate.Expire,
 	}},
 	{Title: "Set up and maintain", Commands: []cli.Command{
-		operate.Schema, shopfile.Command, operate.Subscribers, operate.Purge, operate.Erase, operate.Move,
+		operate.Schema, shopfile.Command, operate.Subscribers, operate.ClosePosition, operate.Purge, operate.Erase, operate.Move,
 	}},
 	{Title: "Try and test", Commands: []cli.Command{
 		prove.Demo, prove.Conformance, prove.Bench,

@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/operators/shell"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
@@ -22,7 +23,7 @@ var Erase = cli.Command{
 Removes the payload, headers and failure reason of a key's published, discarded and
 dead messages, for good. They keep their id, key, topic and type, and are never
 published again. Messages that are still to be delivered keep their content, and are
-counted. An expired message shows as discarded once it is erased. The audit records
+counted. So do those that a subscriber has not read. An expired message shows as discarded once it is erased. The audit records
 neither the key nor its hash, and replaces the key in --reason with (key).
 
 The command reads the keys of all messages in short steps, so it also finds those with
@@ -55,7 +56,7 @@ moved: erase in the new database, and drop the old tables.` + scope.ChangeHelp,
 						return scope.Reply{}, err
 					}
 					tellOthersIf(ctx, p, o, n == outbox.Erasure{})
-					return erasure{n, "would be erased"}.reply(), nil
+					return erasure{n, "would be erased"}.reply(o.Place()), nil
 				}
 				operator, err := by.as(o)
 				if err != nil {
@@ -66,7 +67,7 @@ moved: erase in the new database, and drop the old tables.` + scope.ChangeHelp,
 					return scope.Reply{}, fmt.Errorf("%w (the erasure is incomplete; changed before: at least %s)", err, cli.Messages(n.Erased))
 				}
 				tellOthersIf(ctx, p, o, n == outbox.Erasure{})
-				return erasure{n, "erased"}.reply(), nil
+				return erasure{n, "erased"}.reply(o.Place()), nil
 			}
 			return s.Run(ctx, p, j)
 		}
@@ -79,7 +80,7 @@ type erasure struct {
 	done string
 }
 
-func (e erasure) reply() scope.Reply {
+func (e erasure) reply(place shell.Place) scope.Reply {
 	text := cli.Messages(e.Erased) + " " + e.done
 	if e.Erasure == (outbox.Erasure{}) {
 		text += ": none has exactly this key"
@@ -90,25 +91,33 @@ func (e erasure) reply() scope.Reply {
 	if e.Left > 0 {
 		text += fmt.Sprintf(", %d left because still to be delivered", e.Left)
 	}
-	return scope.Reply{
-		JSON: map[string]int{strings.ReplaceAll(e.done, " ", "_"): e.Erased, "erased_earlier": e.Earlier, "dead": e.Dead, "left": e.Left},
-		Text: text + "\n", Weight: e.Erased + e.Left,
+	fields := map[string]any{strings.ReplaceAll(e.done, " ", "_"): e.Erased, "erased_earlier": e.Earlier, "dead": e.Dead, "left": e.Left}
+	if e.Unread > 0 {
+		fields["unread"], fields["unread_by"] = e.Unread, e.UnreadBy
+		remedy := "the first subscriber has yet to come: erase again once it has read them, or wait for the purge"
+		if e.UnreadBy != "" {
+			remedy = fmt.Sprintf("erase again once subscriber %q and any others have read them; %s", e.UnreadBy, statusreport.IfAbandoned(place, e.UnreadBy))
+		}
+		text += fmt.Sprintf("\n%d of those are published, but unread: %s", e.Unread, cli.Escaped(remedy))
 	}
+	return scope.Reply{JSON: fields, Text: text + "\n", Weight: e.Erased + e.Left}
 }
 
 // eraseAdvice tells the operator what remains to do. It recommends selecting by id, because the audit
 // would record a key.
 func eraseAdvice(all []scope.Outcome) (text string, _ error) {
-	some := func(field string) bool {
-		return slices.ContainsFunc(all, func(o scope.Outcome) bool {
-			n, _ := o.JSON.(map[string]int)
-			return n[field] > 0
-		})
+	sum := func(field string) (total int) {
+		for _, o := range all {
+			fields, _ := o.JSON.(map[string]any)
+			n, _ := fields[field].(int)
+			total += n
+		}
+		return total
 	}
-	if some("left") {
+	if sum("left") > sum("unread") {
 		text += "Messages that are left keep their content. Erase again when they are published, or discard them first.\n"
 	}
-	if some("dead") {
+	if sum("dead") > 0 {
 		text += "An erased dead message cannot be requeued, and may hold its key back until you discard it.\n"
 	}
 	if text != "" {

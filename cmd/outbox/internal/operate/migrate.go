@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/diagnose"
 	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/operators/donelog"
 )
 
 // Migrate is the command outbox migrate.
@@ -39,7 +40,8 @@ then drop whole days after the retention, which frees their space. See
 docs/operate/retention.md for the requirements.
 
 --new-identity gives the outbox a new id. Run it on a copy or a restored backup that
-is used beside its original under the same names, or the two count as one outbox.` + scope.ChangeHelp,
+is used beside its original, or the two may count as one outbox. Subscribers begin
+anew there, with a position of their own.` + scope.ChangeHelp,
 	Examples: `
   outbox migrate --dsn sqlite:orders.db
   OUTBOX_DSN=postgres://app@db/shop outbox migrate --lanes 32
@@ -109,6 +111,10 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 	}
 	installed, refusal := sqlroutine.Install(ctx, engine.Of(o), o.DB())
 	routines := installed.All()
+	unchecked, err := donelog.Migrate(ctx, engine.Of(o), o.DB())
+	if err != nil {
+		return scope.Reply{}, o.Failed("migrate", err)
+	}
 	if renew {
 		if err := o.NewIdentity(ctx); err != nil {
 			return scope.Reply{}, err
@@ -131,6 +137,9 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 	version, lanes := now.Version, now.Lanes
 	gone := diagnose.Repaired(o.Found, now)
 	repaired, warnings := withoutRemedies(gone), append([]string{}, o.Warnings(now)...)
+	if unchecked != "" {
+		warnings = append(warnings, o.Address(unchecked))
+	}
 	if refusal != "" {
 		warnings = append(warnings, refusal)
 	}

@@ -279,7 +279,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	if err != nil {
 		return scope.Reply{}, explain(ctx, o, err)
 	}
-	consumer, err := statusreport.DiagnoseConsumer(ctx, o.Outbox)
+	consumer, err := statusreport.DiagnoseConsumer(ctx, o.Outbox, s.Stats)
 	if err != nil {
 		consumer.Unknown = unknown(o, err)
 	}

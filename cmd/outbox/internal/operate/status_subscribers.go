@@ -26,6 +26,7 @@ type subscriberStatus struct {
 	LastReadSeconds float64  `json:"last_read_seconds"`
 	Overrun         bool     `json:"overrun"`
 	AtRisk          bool     `json:"at_risk"`
+	Shared          bool     `json:"shared,omitempty"`
 }
 
 func subscribersStatusOf(s statusreport.Subscribers) subscribersStatus {
@@ -35,7 +36,7 @@ func subscribersStatusOf(s statusreport.Subscribers) subscribersStatus {
 	}
 	for _, sub := range s.List {
 		r.Subscribers = append(r.Subscribers, subscriberStatus{
-			sub.Name, append([]string{}, sub.Topics...), s.State(sub), sub.Unread, sub.Lag.Seconds(), sub.LastRead.Seconds(), sub.Overrun, s.AtRisk(sub),
+			sub.Name, append([]string{}, sub.Topics...), s.State(sub), sub.Unread, sub.Lag.Seconds(), sub.LastRead.Seconds(), sub.Overrun, s.AtRisk(sub), sub.Shared,
 		})
 	}
 	return r

@@ -1,6 +1,7 @@
 package sqlkey
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -12,7 +13,10 @@ import (
 )
 
 // Erasure counts a key's messages after [Search.Erase].
-type Erasure struct{ Erased, Earlier, Dead, Left int }
+type Erasure struct {
+	Erased, Earlier, Dead, Left, Unread int
+	UnreadBy                            string
+}
 
 // eraseRows is the most rows that one transaction erases.
 const eraseRows = 100
@@ -27,13 +31,15 @@ func (s *Search) Erase(ctx context.Context) (n Erasure, err error) {
 	if err != nil {
 		return n, err
 	}
-	seen, dead := make(waiting), make(map[int64]bool)
+	seen, dead, unread := make(waiting), make(map[int64]bool), make(map[int64]bool)
 	for pass, since := range []int64{start, end} {
 		err := s.walk(ctx, since, func(rows []Row) error {
 			var todo []*Row
 			for i := range rows {
 				switch r := &rows[i]; {
 				case !ended(r):
+				case s.spares(r, &n):
+					unread[r.pos] = true
 				case !r.Erased:
 					todo = append(todo, r)
 				case pass == 0 && (r.table == dialect.DoneTable || !dead[r.pos]): // a walk reads the parked table twice
@@ -54,6 +60,7 @@ func (s *Search) Erase(ctx context.Context) (n Erasure, err error) {
 			return Erasure{Erased: n.Erased}, err
 		}
 	}
+	n.Left, n.Unread = len(unread), len(unread)
 	for _, r := range seen {
 		n.Left += sqlstore.Bit(!r.Erased)
 		n.Dead += sqlstore.Bit(r.Erased && r.State == dialect.Dead)
@@ -68,6 +75,9 @@ func (s *Search) Erasable(ctx context.Context) (n Erasure, err error) {
 		switch {
 		case !ended(r):
 			n.Left += sqlstore.Bit(!r.Erased)
+		case s.spares(r, &n):
+			n.Left++
+			n.Unread++
 		case r.Erased:
 			n.Earlier++
 		default:
@@ -92,6 +102,16 @@ func (s *Search) Erasable(ctx context.Context) (n Erasure, err error) {
 		n.Dead += sqlstore.Bit(r.State == dialect.Dead)
 	}
 	return n, nil
+}
+
+// spares reports whether a subscriber has yet to read r, and names it in n.
+func (s *Search) spares(r *Row, n *Erasure) bool {
+	if s.Lacks == nil || r.table != dialect.DoneTable || r.State != dialect.Published || r.Erased {
+		return false
+	}
+	name, lacks := s.Lacks(r.Topic, r.pos)
+	n.UnreadBy = cmp.Or(n.UnreadBy, name)
+	return lacks
 }
 
 // ended reports whether r is done or dead, so that no relay will deliver it.

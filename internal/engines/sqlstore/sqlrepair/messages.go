@@ -36,6 +36,17 @@ func (t *Tables) Sizes(ctx context.Context, table dialect.Table, ids [][16]byte)
 	return sizes, err
 }
 
+// Headers returns the headers that a table has under each of the ids, as JSON or nil.
+func (t *Tables) Headers(ctx context.Context, table dialect.Table, ids [][16]byte) (map[[16]byte][]byte, error) {
+	query, args := t.byIDs(table, ids, t.e.ID+", t.headers")
+	list, err := sqlstore.List(ctx, t.db, t.e.Read, func(r *[2][]byte) []any { return []any{&r[0], &r[1]} }, query, args...)
+	headers := make(map[[16]byte][]byte, len(list))
+	for _, r := range list {
+		headers[[16]byte(r[0])] = r[1]
+	}
+	return headers, err
+}
+
 // Messages returns a table's rows of some ids with their content, in any order. Unlike [dialect.Operator.Parked], it
 // reads no other rows whatever the statistics say. It does not set Age, Blocking and ParkedAt.
 func (t *Tables) Messages(ctx context.Context, table dialect.Table, ids [][16]byte) (list []dialect.Parked, err error) {
