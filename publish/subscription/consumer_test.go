@@ -15,7 +15,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/engines/engine"
 	"github.com/outbox-suite/outbox/internal/handling/position"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
@@ -207,6 +209,27 @@ func TestSecondSourceMayBeDownForAnHour(t *testing.T) {
 		}
 		c.exec(`UPDATE outbox_receiver SET seen_at = seen_at - 3600000000 WHERE report LIKE '%subscription%'`)
 		await.True(t, "a loss", func() bool { return len(c.status().Losses) == 1 })
+	})
+}
+
+func TestClosedPositionOpensWithoutABroker(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, c, ctx := enabled(t), newProducer(t), t.Context()
+		c.receiveFrom(p.source())
+		table := position.TableOf(engine.Of(c.Outbox), c.DB())
+		list, err := table.List(ctx)
+		check(t, err)
+		check(t, table.Close(ctx, []position.Key{list[0].Key}))
+		closedAfter := func(relays control.Brokers) bool {
+			check(t, control.Confirm(ctx, engine.Of(p.Outbox), p.DB(), "relay", control.Follower{Brokers: relays}))
+			<-time.After(20 * time.Second)
+			snapshot, err := table.Look(ctx)
+			check(t, err)
+			return snapshot.Handover(list[0].Key).IsClosed()
+		}
+		if with, without := closedAfter(control.Brokers{"nats"}), closedAfter(control.Brokers{control.Subscribers}); !with || without {
+			t.Errorf("closed with a broker: %t, and without one: %t", with, without)
+		}
 	})
 }
 

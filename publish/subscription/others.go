@@ -75,17 +75,17 @@ type meeting struct{ topic, source string }
 // again once the successor has stopped, or the producer has given up its broker.
 func (f *follower) meetOthers(ctx context.Context, snapshot position.Snapshot) (err error) {
 	var has, known bool
-	if slices.ContainsFunc(f.topics, func(t topic) bool { return snapshot.Handover(t.key) == position.Closed }) {
+	if slices.ContainsFunc(f.topics, func(t topic) bool { return snapshot.Handover(t.key).IsClosed() }) {
 		if has, known, err = control.HasBroker(ctx, engine.Of(f.producer), f.producer.DB()); err != nil {
 			return f.wrap(ctx, err)
 		}
 	}
 	var moves []position.Move
 	for _, t := range f.topics {
-		if next, started := snapshot.Successor(t.key); started && !next.Running || known && !has && snapshot.Handover(t.key) == position.Closed {
+		h := snapshot.Handover(t.key)
+		if next, started := snapshot.Successor(t.key); started && !next.Running || h.IsClosed() && known && !has {
 			moves = append(moves, snapshot.HandOver(t.key, ""))
 		}
-		h := snapshot.Handover(t.key)
 		others := slices.DeleteFunc(snapshot.Elsewhere(t.key.Topic), h.Allows)
 		if len(others) == 0 {
 			continue

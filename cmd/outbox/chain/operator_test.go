@@ -61,6 +61,26 @@ func (w *world) discard() {
 	w.startRelay(m.from)
 }
 
+// discardReceived is like discard for a message that waits at a consumer.
+func (w *world) discardReceived() {
+	c := oneOf(w, w.consumers...)
+	at := slices.IndexFunc(w.messages, func(m *message) bool { return !m.namesake && c.waits(m) })
+	if at < 0 {
+		return
+	}
+	m := w.messages[at]
+	c.stop(func(*instance) bool { return true })
+	w.try(&c.place, "discard", "--id", m.ID.String())
+	if w.oneIn(2) {
+		w.try(&c.place, "undo", "--id", m.ID.String())
+	}
+	state := c.standing(m)
+	w.log("after a discard at %s, %v is %s", c.database, m, state)
+	if state == outbox.Discarded {
+		c.excused[m] = givenUp
+	}
+}
+
 // replay publishes messages again. The inbox drops them.
 func (w *world) replay() {
 	p := oneOf(w, w.producers...)

@@ -2,7 +2,10 @@ package chain_test
 
 import (
 	"encoding/json"
+	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -110,7 +113,7 @@ func (w *world) answerAlarms() (alarm string) {
 	return alarm
 }
 
-// mendDead requeues or discards an outbox's dead letters. Only the model's faults may cause any.
+// mendDead requeues, corrects or discards an outbox's dead letters. Only the model's faults may cause any.
 func (w *world) mendDead(p *place, discarded func(*message)) {
 	dead, err := p.box().Parked(w.t.Context(), outbox.Filter{States: []string{outbox.Dead}}, 0, 100)
 	check(w.t, err)
@@ -124,6 +127,10 @@ func (w *world) mendDead(p *place, discarded func(*message)) {
 		case erased, m.fault >= failsAlways && w.oneIn(3):
 			w.command(p, "discard", "--id", id.String())
 			discarded(m)
+		case w.oneIn(3):
+			file := filepath.Join(w.t.TempDir(), "payload")
+			check(w.t, os.WriteFile(file, []byte(strconv.Itoa(10*m.number)), 0o600))
+			w.command(p, "edit", "--id", id.String(), "--payload-file", file)
 		default:
 			w.mended.Store(m.number, true)
 			w.command(p, "requeue", "--id", id.String())

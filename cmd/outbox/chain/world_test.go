@@ -142,7 +142,7 @@ func enqueue(w *world, box *outbox.Outbox, m outbox.Message) {
 var program = cli.Program{TrimDSN: database.TrimDSN, Groups: []cli.Group{{Commands: []cli.Command{
 	operate.Migrate, operate.Health, operate.Verify, operate.Requeue, operate.Discard, operate.Undo, operate.Replay, operate.CatchUp,
 	operate.Pause, operate.Resume, operate.Pace, operate.Expire, operate.Subscribers, operate.Purge, operate.Erase, operate.Move,
-	operate.ClosePosition,
+	operate.ClosePosition, operate.Edit,
 }}}}
 
 // try runs a command on an outbox, and returns its exit code and its output. After a failure, that includes the errors.
