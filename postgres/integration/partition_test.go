@@ -301,13 +301,17 @@ func TestEnableChecksTheCounter(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) {
 		ctx, box := f.Context(), f.Box(f.DB)
 		f.done(`now() - interval '3 days'`, 3)
-		f.OK(box.EnableSubscribers(ctx, 0))
-		f.Exec(`ALTER TABLE {done} ALTER COLUMN pos RESTART`)
+		const restart = `ALTER TABLE {done} ALTER COLUMN pos RESTART`
+		f.Exec(restart)
 		f.Says(box.EnableSubscribers(ctx, 0), "has started again")
 		_, err := box.Purge(ctx, 0, 0)
 		f.OK(err)
 		f.OK(box.EnableSubscribers(ctx, 0))
+
+		f.done(`now()`, 3)
+		f.Exec(restart) // now the rows are in order, as in a copy
+		f.OK(box.EnableSubscribers(ctx, 0))
 		f.done(`now()`, 1)
-		f.Is("the next pos", f.Count(`SELECT pos FROM {done}`), 4)
+		f.Is("the next pos", f.Count(`SELECT max(pos) FROM {done}`), 4)
 	})
 }

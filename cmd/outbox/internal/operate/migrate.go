@@ -111,10 +111,6 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 	}
 	installed, refusal := sqlroutine.Install(ctx, engine.Of(o), o.DB())
 	routines := installed.All()
-	unchecked, err := donelog.Migrate(ctx, engine.Of(o), o.DB())
-	if err != nil {
-		return scope.Reply{}, o.Failed("migrate", err)
-	}
 	if renew {
 		if err := o.NewIdentity(ctx); err != nil {
 			return scope.Reply{}, err
@@ -133,6 +129,10 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 	}
 	if err != nil {
 		return scope.Reply{}, err
+	}
+	unchecked, err := donelog.Migrate(ctx, engine.Of(o), o.DB())
+	if err != nil {
+		return scope.Reply{}, o.Failed("migrate", err)
 	}
 	version, lanes := now.Version, now.Lanes
 	gone := diagnose.Repaired(o.Found, now)
