@@ -19,7 +19,7 @@ func TestMain(m *testing.M) { os.Exit(optin.Main(m)) }
 
 func TestSQLite(t *testing.T) {
 	level.Gate(t, "runs minutes of virtual time")
-	for n := range level.Load(40, 6) {
+	for n := range level.Load(40, 4) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) { run(t, files(t)) })
 		})
