@@ -60,8 +60,10 @@ func Enable(ctx context.Context, e *engine.Engine, db dialect.DB, maxLag time.Du
 
 // Migrate lets subscribers go on after a copy of the outbox. A user who may not do that gets a warning, and no error.
 func Migrate(ctx context.Context, e *engine.Engine, db dialect.DB) (warning string, _ error) {
-	if indexed, err := hasPosIndex(ctx, e, db); !indexed { // it has no subscribers, so no user meets a denial
-		return "", err
+	if e.Granter != nil { // a producer may not read the controls, and its server would log each denial
+		if indexed, err := hasPosIndex(ctx, e, db); !indexed {
+			return "", err
+		}
 	}
 	log, err := control.ReadLog(ctx, e, db)
 	if err == nil && log.Enabled() {
