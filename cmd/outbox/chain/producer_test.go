@@ -164,11 +164,14 @@ func (p *place) standing(m *message) string {
 	return found[0].State
 }
 
+// hasExpired reports whether a state may be that of an expired message. An erased one shows as discarded.
+func hasExpired(state string) bool { return state == outbox.Expired || state == outbox.Discarded }
+
 // observe notes which messages were published, and which have expired.
 func (w *world) observe() {
 	for _, m := range w.messages {
 		for _, c := range w.consumers {
-			if m.mayExpire && c.excused[m] == "" && c.standing(m) == outbox.Expired { // it takes its deadline along
+			if m.mayExpire && c.excused[m] == "" && hasExpired(c.standing(m)) { // it takes its deadline along
 				c.excused[m] = givenUp
 			}
 		}
@@ -178,7 +181,7 @@ func (w *world) observe() {
 		switch state := m.from.standing(m); {
 		case state == outbox.Published:
 			m.published = true
-		case m.mayExpire && (state == outbox.Expired || state == ""):
+		case m.mayExpire && (hasExpired(state) || state == ""):
 			m.gone = "it has expired"
 		}
 	}
