@@ -7,14 +7,16 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 	"github.com/outbox-suite/outbox/internal/engines/sqltx"
-	"github.com/outbox-suite/outbox/internal/handling/lookout"
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
 	"github.com/outbox-suite/outbox/internal/operators/reception"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -143,11 +145,12 @@ func (c *Consumer) readReach(ctx context.Context) (*reach, error) {
 		return r, err
 	}
 	// A receiver records a loss before it catches up past it.
-	losses, err := lookout.Losses(ctx, c.outbox, c.outbox.DB(), 1)
+	losses, err := statusreport.ReadLosses(ctx, c.outbox, outbox.Stats{Scheduled: 1})
 	if err != nil {
 		return nil, err
 	}
-	r.at, r.lost = time.Now(), len(losses) > 0
+	r.at = time.Now()
+	r.lost = slices.ContainsFunc(losses, func(l statusreport.Loss) bool { return !l.BeforeStart })
 	c.late.reach = r
 	return r, nil
 }

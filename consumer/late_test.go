@@ -322,6 +322,16 @@ func TestLateKeyWaitsForALoss(t *testing.T) {
 	})
 }
 
+func TestLateKeyIgnoresALossBeforeTheStart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := &partitioned{loss: &receive.Loss{ID: "1", Topic: "steps", Reason: "the log was cut", BeforeStart: true}}
+		f := newFixture(t, lateConfig(p))
+		p.send(steps("k", 6)...)
+		f.run()
+		f.wantAfter(time.Minute, "6", "")
+	})
+}
+
 // Without a count, old messages show that a partition lags, even beside an instance that gets nothing.
 func TestLateKeyWithoutACount(t *testing.T) {
 	level.Long(t, "polls for minutes of virtual time")

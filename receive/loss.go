@@ -68,6 +68,7 @@ func (r *Receiver) noticeOf(loss Loss) statusreport.Loss {
 	notice := statusreport.Loss{
 		ID: loss.uuid(), Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), At: time.Now(), Reason: fitValue(text.Clip(loss.Reason, 600)),
 		Messages: loss.Messages, Since: loss.Since.UTC().Truncate(time.Millisecond), MaybeEarlier: loss.maybeEarlier, Outgoing: loss.outgoing,
+		BeforeStart: loss.BeforeStart,
 	}
 	if loss.Messages > 0 {
 		notice.Reason = fmt.Sprintf("%d lost: %s", loss.Messages, notice.Reason)
@@ -110,6 +111,7 @@ func (r *Receiver) shareNotice(ctx context.Context, notice *statusreport.Loss) (
 	r.mu.Lock()
 	repeated := slices.Contains(r.lost, notice.ID)
 	r.mu.Unlock()
+	notice.BeforeStart = false // the further losses may not be
 	notice.Reason += "; further losses of this hour get no notice unless they begin earlier"
 	for n, hour := 0, thisHour(); ; n++ {
 		notice.ID = Loss{Topic: notice.Topic, ID: fmt.Sprint("more ", hour, " ", n)}.uuid()

@@ -70,6 +70,8 @@ type Loss struct {
 	// Recurs says that the source repeats the loss under new IDs while its cause goes on. The receiver records it unless
 	// a notice with the same Topic and Reason is open.
 	Recurs bool
+	// BeforeStart says that the messages are older than the place where a new consumer has begun. No key waits for their revisions.
+	BeforeStart bool
 	// Reason says what has happened and how to prevent it, without secrets, keys or payloads. The notice adds how to recover.
 	Reason string
 

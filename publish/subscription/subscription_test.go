@@ -516,3 +516,17 @@ func TestSlowInstanceReportsNoLoss(t *testing.T) {
 		}
 	})
 }
+
+func TestLateFirstSubscriberReportsALoss(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, s := enabled(t), &subscriber{Keeper: lasting{new(position.Memory)}}
+		p.publish("k", "1")
+		<-time.After(outbox.DefaultMaxLag + time.Hour)
+		p.purgeAll()
+		p.publish("k", "2")
+		p.restart(s)
+		if !slices.Equal(s.bodies, []string{"2"}) || len(s.losses) != 1 || !s.losses[0].BeforeStart {
+			t.Errorf("got %q and %+v, want the second message and one loss from before the start", s.bodies, s.losses)
+		}
+	})
+}

@@ -38,6 +38,8 @@ type LossFacts struct {
 	ProducersTopic string `json:"producers_topic,omitempty"`
 	// Outgoing says that other consumers lack the messages, and that this outbox has them.
 	Outgoing bool `json:"outgoing,omitempty"`
+	// BeforeStart reports whether the messages are older than the place where the consumer has begun.
+	BeforeStart bool `json:"before_start,omitempty"`
 }
 
 // Covers reports whether the recovery from f's loss is one from the other loss too.
