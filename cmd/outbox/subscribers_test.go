@@ -103,6 +103,7 @@ func TestMigrateRaisesTheCounterForSubscribers(t *testing.T) {
 func TestClosePositionRefuses(t *testing.T) {
 	t.Parallel()
 	producer, consumer := newProducer(t), cmdtest.Migrated(t)
+	announce(producer, "orders", 1, "a") // without one, the subscriber has read all before it stores a position
 	subscribe(consumer, producer, "billing", "topics=orders", "--name", "billing")
 	consumer.Env["OUTBOX_PRODUCER"] = producer.Env["OUTBOX_DSN"]
 	consumer.Says(cli.ExitFailed, "close-position --topic orders", "do not all publish to a broker")
