@@ -31,22 +31,22 @@ import (
 // These tests have real receivers.
 
 // receiveFrom runs a receiver on the consumer's outbox until stop is called. It returns once that has connected or failed.
-func (c producer) receiveFrom(source receive.Source) (_ *receive.Receiver, stop func()) {
-	r, err := receive.New(c.Outbox, receive.Config{Name: "billing", Logger: slog.New(slog.DiscardHandler)})
-	check(c.t, err)
-	ctx, cancel := context.WithCancel(c.t.Context())
+func (p producer) receiveFrom(source receive.Source) (_ *receive.Receiver, stop func()) {
+	r, err := receive.New(p.Outbox, receive.Config{Name: "billing", Logger: slog.New(slog.DiscardHandler)})
+	check(p.t, err)
+	ctx, cancel := context.WithCancel(p.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
 		if err := r.Run(ctx, source); err != nil {
-			c.t.Error(err)
+			p.t.Error(err)
 		}
 	})
 	stop = func() {
 		cancel()
 		running.Wait()
 	}
-	c.t.Cleanup(stop)
-	await.True(c.t, "the receiver to connect", func() bool { return r.Ready(ctx) == nil || r.State().Failure != "" })
+	p.t.Cleanup(stop)
+	await.True(p.t, "the receiver to connect", func() bool { return r.Ready(ctx) == nil || r.State().Failure != "" })
 	return r, stop
 }
 
@@ -56,18 +56,18 @@ func (p producer) source() receive.Source {
 	return source
 }
 
-func (c producer) awaitStored(n int64) {
-	c.t.Helper()
-	await.True(c.t, fmt.Sprint(n, " stored messages"), func() bool {
-		s, err := c.Stats(c.t.Context())
+func (p producer) awaitStored(n int64) {
+	p.t.Helper()
+	await.True(p.t, fmt.Sprint(n, " stored messages"), func() bool {
+		s, err := p.Stats(p.t.Context())
 		return err == nil && s.Ready == n
 	})
 }
 
-func (c producer) status() statusreport.Consumer {
-	c.t.Helper()
-	status, err := statusreport.ReadConsumer(c.t.Context(), c.Outbox)
-	check(c.t, err)
+func (p producer) status() statusreport.Consumer {
+	p.t.Helper()
+	status, err := statusreport.ReadConsumer(p.t.Context(), p.Outbox)
+	check(p.t, err)
 	return status
 }
 
