@@ -226,7 +226,7 @@ func TestUnescapedPasswordIsNotShown(t *testing.T) {
 	}
 	for char := range strings.SplitSeq("@ / # ? : % & = + \\ [ ] ; , ' \" `", " ") {
 		t.Run(char, func(t *testing.T) {
-			level.LongUnless(t, strings.Contains("@/#?%", char))
+			level.LongUnless(t, strings.ContainsAny(char, "@/#?%"))
 			t.Parallel()
 			s := cmdtest.Migrated(t)
 			for _, password := range passwords(char) {
