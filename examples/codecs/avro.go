@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"math"
 	"sync"
+	"time"
 
 	"github.com/twmb/avro"
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // Avro is a codec for *T in Confluent's framing: a zero byte, the id of the writer's schema in four bytes,
@@ -108,7 +110,8 @@ func (a *Avro[T]) reader(id int) (*avro.Schema, error) {
 func (a *Avro[T]) fetch(id int) (*avro.Schema, error) {
 	found, err := a.registry.SchemaByID(context.Background(), id)
 	if isUnknownID(err) {
-		return nil, err
+		// This node of the registry may lag. Each retry uses an attempt, so a wrong id ends as a dead letter.
+		return nil, relay.RetryAfter(err, time.Second)
 	}
 	if err != nil {
 		return nil, consumer.Unavailable(describe(err))

@@ -1,6 +1,8 @@
 package codecs
 
 import (
+	"context"
+	"database/sql"
 	"net/http"
 	"strings"
 	"testing"
@@ -8,6 +10,9 @@ import (
 	"github.com/twmb/avro"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -31,13 +36,12 @@ func TestAvroBadPayloadIsNoOutage(t *testing.T) {
 		"half an id":          {ann[:3], "does not begin"},
 		"id zero":             {"\x00\x00\x00\x00\x00", "does not begin"},
 		"negative id":         {"\x00\xff\xff\xff\xff", "does not begin"},
-		"unknown id":          {"\x00\x00\x00\x00\x09", "schema 9"},
 		"incompatible schema": {"\x00\x00\x00\x00\x02\x02", "schema 2"},
 		"too short":           {ann[:len(ann)-1], "does not fit"},
 		"too long":            {ann + "x", "longer"},
 	} {
 		_, err := codec.Decode([]byte(c.payload))
-		if err == nil || relay.IsUnavailable(err) || !strings.Contains(err.Error(), c.want) {
+		if err == nil || relay.IsUnavailable(err) || relay.AskedDelay(err) > 0 || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want an unmarked error with %q", name, err, c.want)
 		}
 	}
@@ -55,6 +59,45 @@ func TestAvroMarksOutages(t *testing.T) {
 	r.Intercept(func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) })
 	if _, err := codec.Decode([]byte(ann)); !relay.IsUnavailable(err) {
 		t.Errorf("a broken connection: got %v, want an outage", err)
+	}
+}
+
+func TestAvroRetriesAnUnknownID(t *testing.T) {
+	const attempts = 3
+	for name, c := range map[string]struct {
+		lag, handled, dead int64 // the registry denies the id in lag answers
+	}{
+		"the registry lags": {lag: attempts - 1, handled: 1},
+		"the id is wrong":   {lag: attempts, dead: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			codec, r := customerCodec(t)
+			r.Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
+				if r.failures.Load() == c.lag {
+					return false
+				}
+				r.failures.Add(1)
+				http.Error(w, `{"error_code":40403}`, http.StatusNotFound)
+				return true
+			})
+			mirror := outboxtest.NewConsumer(t, outboxtest.New(t, outbox.Config{}), consumer.Config{
+				Name: "mirror", Handlers: consumer.Settings{MaxAttempts: attempts},
+			})
+			changed := outbox.Event[*Customer]{Topic: "customers", Type: "customer.changed", Codec: codec}
+			var handled int64
+			consumer.Handle(mirror, changed, func(context.Context, *sql.Tx, *Customer) error {
+				handled++
+				return nil
+			})
+
+			err := outboxtest.Deliver(t.Context(), mirror, outbox.Message{Topic: changed.Topic, Type: changed.Type, Payload: []byte(ann)})
+			equal(t, err != nil, c.dead > 0)
+			stats, err := mirror.Outbox().Stats(t.Context())
+			check(t, err)
+			equal(t, stats.Dead, c.dead)
+			equal(t, handled, c.handled)
+			equal(t, r.failures.Load(), c.lag)
+		})
 	}
 }
 
