@@ -25,12 +25,10 @@ type (
 var (
 	OrderPlaced    = outbox.Event[Order]{Topic: "orders", Type: "order.placed"}
 	OrderPaid      = outbox.Event[Order]{Topic: "orders", Type: "order.paid"}
-	OrderOverdue   = outbox.Event[Order]{Topic: "orders", Type: "order.overdue"}
 	ReminderDue    = outbox.Event[Order]{Topic: "orders", Type: "reminder.due"}
 	UsageMeasured  = outbox.Event[Usage]{Topic: "orders", Type: "usage.measured"}
 	InvoiceCreated = outbox.Event[Order]{Topic: "invoices", Type: "invoice.created"}
 	InvoiceSettled = outbox.Event[Order]{Topic: "invoices", Type: "invoice.settled"}
-	FeeCharged     = outbox.Event[Order]{Topic: "invoices", Type: "fee.charged"}
 	UsageBilled    = outbox.Event[Usage]{Topic: "invoices", Type: "usage.billed"}
 )
 
@@ -42,16 +40,9 @@ func handleOrders(billing *consumer.Consumer, box *outbox.Outbox) {
 		if _, err := tx.ExecContext(ctx, "INSERT INTO invoices (id, cents) VALUES ($1, $2)", o.ID, o.Cents); err != nil {
 			return err
 		}
-		_, err := InvoiceCreated.Enqueue(ctx, box, tx, consumer.Message(ctx).Key, o)
-		return err
-	})
-}
-
-func announceOverdue(billing *consumer.Consumer, box *outbox.Outbox) {
-	consumer.Handle(billing, OrderOverdue, func(ctx context.Context, tx *sql.Tx, o Order) error {
 		cause := consumer.Message(ctx)
-		id := cause.FollowUpID("billing", "late-fee")
-		_, err := FeeCharged.EnqueueWithID(ctx, box, tx, id, cause.Key, o)
+		id := cause.FollowUpID("billing", "invoice") // the same if the handler runs again after a restore
+		_, err := InvoiceCreated.EnqueueWithID(ctx, box, tx, id, cause.Key, o)
 		return err
 	})
 }
@@ -68,7 +59,8 @@ func handlePayments(billing *consumer.Consumer, box *outbox.Outbox) {
 		if _, err := tx.Exec(ctx, "UPDATE invoices SET paid = true WHERE id = $1", o.ID); err != nil {
 			return err
 		}
-		_, err := InvoiceSettled.Enqueue(ctx, box, postgres.Tx(tx), consumer.Message(ctx).Key, o)
+		cause := consumer.Message(ctx)
+		_, err := InvoiceSettled.EnqueueWithID(ctx, box, postgres.Tx(tx), cause.FollowUpID("billing", "settled"), cause.Key, o)
 		return err
 	})
 }

@@ -77,7 +77,6 @@ func run() error {
 	handleReminders(billing)
 	handleUsage(billing)
 	announceUsage(billing, box)
-	announceOverdue(billing, box)
 	billing.Ignore("order.viewed", "order.packed")
 
 	unwatch, err := telemetry.WatchConsumer(billing, telemetry.Config{})

@@ -146,6 +146,27 @@ func TestBatchGivesNoWrongTenant(t *testing.T) {
 	}
 }
 
+// After a restore, a database that knows nothing of the first run handles the order again.
+func TestMailAndWebhookKeepTheirIDsAfterARestore(t *testing.T) {
+	orders := make(shop, 1)
+	orders.announce("eu", orderPlaced, Order{ID: 1, Customer: "acme"})
+	placed := <-orders
+	run := func() (ids string) {
+		w, mails := newWorld(t), make(chan string, 1)
+		stop := w.start(func(_ context.Context, id string, _ Order) error {
+			mails <- id
+			return nil
+		})
+		defer stop()
+		w.orders <- placed
+		await.True(t, "the mail and the webhook", func() bool { return len(mails) == 1 && len(w.customers.Messages()) == 1 })
+		return fmt.Sprint("mail ", <-mails, ", webhook ", w.customers.Messages()[0].ID)
+	}
+	if first, second := run(), run(); first != second {
+		t.Errorf("the first run sent %s, and the second %s", first, second)
+	}
+}
+
 // docs/consume/setups.md gives these numbers.
 func TestServiceHasTwoOutboxes(t *testing.T) {
 	w := newWorld(t)

@@ -82,8 +82,9 @@ func (s *service) writeInvoice(ctx context.Context, tx *sql.Tx, o Order) error {
 	if _, err := tx.ExecContext(ctx, "INSERT INTO invoices (id, cents) VALUES (?, ?)", o.ID, o.Cents); err != nil {
 		return err
 	}
-	mailKey := "mail/" + consumer.Message(ctx).Key // with the order's own key, order.paid would wait for the mail
-	if _, err := mailDue.Enqueue(ctx, s.billing.Outbox(), tx, mailKey, o); err != nil {
+	cause := consumer.Message(ctx)
+	mailKey := "mail/" + cause.Key // with the order's own key, order.paid would wait for the mail
+	if _, err := mailDue.EnqueueWithID(ctx, s.billing.Outbox(), tx, cause.FollowUpID("billing", "mail"), mailKey, o); err != nil {
 		return err
 	}
 	return s.tellCustomer(ctx, tx, "invoice.created", o)
@@ -99,7 +100,8 @@ func (s *service) settleInvoice(ctx context.Context, tx *sql.Tx, o Order) error 
 // tellCustomer enqueues a webhook. It may have the order's key, because keys of different outboxes never wait for each other.
 func (s *service) tellCustomer(ctx context.Context, tx *sql.Tx, eventType string, o Order) error {
 	event := outbox.Event[Order]{Topic: o.Customer, Type: eventType}
-	_, err := event.Enqueue(ctx, s.webhooks, tx, consumer.Message(ctx).Key, o)
+	cause := consumer.Message(ctx)
+	_, err := event.EnqueueWithID(ctx, s.webhooks, tx, cause.FollowUpID("billing", eventType), cause.Key, o)
 	return err
 }
 
