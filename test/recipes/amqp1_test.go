@@ -15,13 +15,13 @@ import (
 
 // AMQP 1.0 has no consumer, so testdata/reader.go stands in for one.
 func amqp1Trials(p *page) trials {
-	p.leaveOut(`servicebus`, "Service Bus cannot run here")
-	p.leaveOut(`^az role `, "it needs Azure")
-	login, toArtemis, toRabbitMQ := p.take(`^export `), p.command(`relay .*artemis`), p.command(`relay .*rabbit`)
-	publish := program{source: p.fenced(`func publishToArtemis\(`), function: "publishToArtemis"}
-	queue, security := p.says("durable anycast queue `(.+?)`"), p.block(`^<security-setting`)
-	permit := p.take(`^rabbitmqctl `)
-	_, source, _ := strings.Cut(cmdtest.ReadFile(p.t, "testdata/reader.go"), "package main")
+	p.LeaveOut(`servicebus`, "Service Bus cannot run here")
+	p.LeaveOut(`^az role `, "it needs Azure")
+	login, toArtemis, toRabbitMQ := p.Take(`^export `), p.command(`relay .*artemis`), p.command(`relay .*rabbit`)
+	publish := program{source: p.Fenced(`func publishToArtemis\(`), function: "publishToArtemis"}
+	queue, security := p.Says("durable anycast queue `(.+?)`"), p.Block(`^<security-setting`)
+	permit := p.Take(`^rabbitmqctl `)
+	_, source, _ := strings.Cut(cmdtest.ReadFile(p.T, "testdata/reader.go"), "package main")
 	reader := program{source: source, function: "readQueue"}
 
 	onArtemis := func(relay program) func(*testing.T, *site) {
@@ -29,7 +29,7 @@ func amqp1Trials(p *page) trials {
 			a := artemistest.Start(t, securityRoles(t, security)...)
 			must(t, a.CreateQueue(t.Context(), queue, queue, "ANYCAST"))
 			s.serveTLS(`artemis:5671`, a.Address)
-			s.replace(`=secret`, "="+artemistest.Password)
+			s.Replace(`=secret`, "="+artemistest.Password)
 			s.export(login)
 			s.env["AMQP_PASSWORD"] = artemistest.Password
 			url := "amqp://" + artemistest.User + ":" + artemistest.Password + "@" + a.Address
@@ -41,7 +41,7 @@ func amqp1Trials(p *page) trials {
 		"Go":      onArtemis(publish),
 		"RabbitMQ": func(t *testing.T, s *site) {
 			r := rabbittest.New(t, nil)
-			s.serve(`rabbit:5672`, r.Address)
+			s.Serve(`rabbit:5672`, r.Address)
 			s.export(login)
 			must(t, r.Control(t.Context(), "add_user", s.env["OUTBOX_AMQP1_USER"], s.env["OUTBOX_AMQP1_PASSWORD"]))
 			must(t, r.Control(t.Context(), s.words(permit)[1:]...))

@@ -12,14 +12,14 @@ import (
 )
 
 func kafkaTrials(p *page) trials {
-	create, login := p.take(`^kafka-topics\.sh `), p.take(`^export `)
+	create, login := p.Take(`^kafka-topics\.sh `), p.Take(`^export `)
 	relay, receive, binary := p.command(`relay .*sasl=`), p.command(`receive`), p.command(`relay .*base64_keys=`)
 	publish, consume := p.functions("publishToKafka", "consumeFromKafka")
 
 	// createTopic runs the class that kafka-topics.sh runs.
 	createTopic := func(s *site, address, properties string) {
-		s.serve(`k\d:9092`, address)
-		s.replace(`(--replication-factor |min\.insync\.replicas=)\d+`, "${1}1")
+		s.Serve(`k\d:9092`, address)
+		s.Replace(`(--replication-factor |min\.insync\.replicas=)\d+`, "${1}1")
 		cmdtest.WriteFile(s.t, filepath.Join(s.dir, "admin.properties"), properties)
 		s.run(s.command(kafkatest.Script(s.t), append([]string{"run", "org.apache.kafka.tools.TopicCommand"}, s.words(create)[1:]...)...))
 	}
@@ -43,8 +43,8 @@ func kafkaTrials(p *page) trials {
 		"Go":      try(publish, consume),
 		"binary keys": func(t *testing.T, s *site) { // this recipe has no login and no prefix
 			k := kafkatest.Start(t)
-			s.replace(`shop\.orders`, "orders")
-			s.replace(`tls=true&sasl=[\w-]+`, "base64_keys=orders")
+			s.Replace(`shop\.orders`, "orders")
+			s.Replace(`tls=true&sasl=[\w-]+`, "base64_keys=orders")
 			createTopic(s, k.Address, "")
 			s.survive(flow{broker: k, relay: binary, consumer: receive})
 		},

@@ -13,12 +13,12 @@ import (
 )
 
 func natsTrials(p *page) trials {
-	add, login := p.take(`^nats stream add `), p.take(`^export `)
+	add, login := p.Take(`^nats stream add `), p.Take(`^export `)
 	relay, receive := p.command(`relay`), p.command(`receive`).with("OUTBOX_NATS_USER=billing")
 	publish, consume := p.functions("publishToNATS", "consumeFromNATS")
-	relaySubjects := append(p.quotes(`A relay publishes to(.*)`), "orders")
+	relaySubjects := append(p.Quotes(`A relay publishes to(.*)`), "orders")
 	var consumerSubjects []string
-	for _, line := range p.block(`^\$JS\.`) {
+	for _, line := range p.Block(`^\$JS\.`) {
 		consumerSubjects = append(consumerSubjects, strings.Fields(line)[0])
 	}
 
@@ -32,8 +32,8 @@ func natsTrials(p *page) trials {
 					name, password, strings.Join(subjects, `", "`))
 			}
 			server := natstest.New(t, natstest.Config{Users: user("orders", relaySubjects) + user("billing", consumerSubjects)})
-			s.serve(`n\d:4222`, server.Address)
-			s.replace(` --replicas \d+`, "") // as the page says for a single server
+			s.Serve(`n\d:4222`, server.Address)
+			s.Replace(` --replicas \d+`, "") // as the page says for a single server
 			_, err := natstest.Connect(t, server.Address).CreateStream(t.Context(), streamOf(s, add))
 			must(t, err)
 			s.survive(flow{broker: server, relay: relay, consumer: consumer})

@@ -16,17 +16,17 @@ import (
 
 // The emulator would keep no data across a kill, so the trials only cut the connections to it.
 func pubSubTrials(p *page) trials {
-	p.leaveOut(`^gcloud .*(add-iam-policy-binding|iam roles create)`, "the emulator has no permissions")
-	topic, subscription := p.take(`^gcloud pubsub topics create `), p.take(`^gcloud pubsub subscriptions create `)
+	p.LeaveOut(`^gcloud .*(add-iam-policy-binding|iam roles create)`, "the emulator has no permissions")
+	topic, subscription := p.Take(`^gcloud pubsub topics create `), p.Take(`^gcloud pubsub subscriptions create `)
 	publish, consume := p.functions("publishToPubSub", "consumeFromPubSub")
 
 	try := func(relay, consumer program) func(*testing.T, *site) {
 		return func(t *testing.T, s *site) {
 			emulator := pubsubtest.Emulator(t)
 			front := emulator.Front(t, s.tls)
-			s.serve(`[\w-]*pubsub\.googleapis\.com`, front.Address)
-			s.replace(`my-project`, pubsubtest.Project)
-			s.replace(`retention-duration=\d+d`, "retention-duration=7d") // the most that the emulator takes
+			s.Serve(`[\w-]*pubsub\.googleapis\.com`, front.Address)
+			s.Replace(`my-project`, pubsubtest.Project)
+			s.Replace(`retention-duration=\d+d`, "retention-duration=7d") // the most that the emulator takes
 			s.env["GOOGLE_APPLICATION_CREDENTIALS"] = serviceAccount(s)
 			must(t, emulator.Do(t.Context(), http.MethodPut, "topics/"+s.parse(topic, 5, new(flag.FlagSet))[4], struct{}{}, nil))
 			name, settings := subscriptionOf(s, subscription)

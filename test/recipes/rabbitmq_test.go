@@ -11,10 +11,10 @@ import (
 )
 
 func rabbitMQTrials(p *page) trials {
-	login, relay, receive := p.take(`^export `), p.command(`relay`), p.command(`receive`)
+	login, relay, receive := p.Take(`^export `), p.command(`relay`), p.command(`receive`)
 	publish, consume := p.functions("publishToRabbitMQ", "consumeFromRabbitMQ")
-	exchange, vhost := p.says("durable topic exchange `(\\w+)`"), p.says("in the virtual host `(\\w+)`")
-	url := p.says(`"RABBITMQ_URL"\) // (\S+)`)
+	exchange, vhost := p.Says("durable topic exchange `(\\w+)`"), p.Says("in the virtual host `(\\w+)`")
+	url := p.Says(`"RABBITMQ_URL"\) // (\S+)`)
 
 	try := func(relay, consumer program) func(*testing.T, *site) {
 		return func(t *testing.T, s *site) {

@@ -53,10 +53,8 @@ func TestNoRecipeIsForgotten(t *testing.T) {
 			}
 			p := read(t, name)
 			entry.take(p)
-			for _, r := range p.recipes {
-				if !r.taken {
-					t.Errorf("no trial runs this; run it in %s_test.go, or say there why none can:\n%s", name, r.text)
-				}
+			for _, text := range p.Left() {
+				t.Errorf("no trial runs this; run it in %s_test.go, or say there why none can:\n%s", name, text)
 			}
 		})
 	}

@@ -17,16 +17,16 @@ import (
 )
 
 func redisTrials(p *page) trials {
-	conf, acl, entry := p.block(`^maxmemory`), p.block(`^ACL SETUSER billing`), p.take(`^XADD `)
+	conf, acl, entry := p.Block(`^maxmemory`), p.Block(`^ACL SETUSER billing`), p.Take(`^XADD `)
 	relay := p.command(`relay`).with("OUTBOX_REDIS_USER=relay", "OUTBOX_REDIS_PASSWORD=secret")
 	receive := p.command(`receive`).with("OUTBOX_REDIS_USER=billing", "OUTBOX_REDIS_PASSWORD=secret")
 	publish, consume := p.functions("publishToRedis", "consumeFromRedis")
-	url := p.says(`"REDIS_URL"\)\) // (\S+)`)
+	url := p.Says(`"REDIS_URL"\)\) // (\S+)`)
 
 	start := func(s *site) redisServer {
-		s.replace(`(maxlen=|MaxLen: +)[\d_]+`, "${1}100")
+		s.Replace(`(maxlen=|MaxLen: +)[\d_]+`, "${1}100")
 		r := startRedis(s, conf)
-		s.replace(`[A-Z]+_PASSWORD`, "secret")
+		s.Replace(`[A-Z]+_PASSWORD`, "secret")
 		for _, line := range acl {
 			r.cli(line)
 		}
@@ -45,11 +45,11 @@ func redisTrials(p *page) trials {
 			s.survive(flow{broker: r, relay: publish.with(as("relay")), consumer: consume.with(as("billing")), backlog: backlog})
 		},
 		"full": func(_ *testing.T, s *site) {
-			s.replace(`maxmemory \w+`, "maxmemory 8mb")
+			s.Replace(`maxmemory \w+`, "maxmemory 8mb")
 			s.survive(flow{broker: start(s), relay: relay, consumer: receive, backlog: 1200, padding: 8000, refused: true})
 		},
 		"other producer": func(t *testing.T, s *site) {
-			s.replace(`shop:orders`, strings.Fields(entry)[1])
+			s.Replace(`shop:orders`, strings.Fields(entry)[1])
 			r := start(s)
 			r.cli(entry)
 			s.enqueued = []order{{cents: 500}}
@@ -75,7 +75,7 @@ type redisServer struct {
 // startRedis starts redis-server with the lines as its redis.conf.
 func startRedis(s *site, conf []string) redisServer {
 	port := freeport.For(s.t)
-	s.serve(`localhost:6379`, freeport.Address(port))
+	s.Serve(`localhost:6379`, freeport.Address(port))
 	file := cmdtest.WriteFile(s.t, filepath.Join(s.dir, "redis.conf"), s.local(strings.Join(conf, "\n")+"\n"))
 	r := redisServer{site: s, port: strconv.Itoa(port)}
 	r.Process = &proctest.Process{

@@ -17,21 +17,22 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/optin"
 	"github.com/outbox-suite/outbox/test/internal/dbtest"
+	"github.com/outbox-suite/outbox/test/internal/pagetest"
 	"github.com/outbox-suite/outbox/test/internal/tlstest"
 )
 
 // A site is the machine of a page's reader: a folder, an environment, and two databases on PostgreSQL.
 type site struct {
+	pagetest.Machine
+
 	t             *testing.T
 	dir           string
 	env           map[string]string
 	tls           *tls.Config // for servers; all programs trust its certificate
 	shop, billing dbtest.Database
 
-	replacements []func(string) string
-	addresses    []string          // of the test's servers
-	built        map[string]string // programs, by their source
-	enqueued     []order
+	built    map[string]string // programs, by their source
+	enqueued []order
 }
 
 func newSite(t *testing.T) *site {
@@ -58,41 +59,15 @@ func (s *site) outbox(db dbtest.Database) *cmdtest.Shell {
 	return cmdtest.With(s.t, map[string]string{"OUTBOX_DSN": db.DSN})
 }
 
-// replace changes all matches of a regular expression in the recipes that run from now on.
-func (s *site) replace(pattern, with string) {
-	old := regexp.MustCompile(pattern)
-	s.replacements = append(s.replacements, func(text string) string { return old.ReplaceAllString(text, with) })
-}
-
-// serve replaces the page's servers that match with one of the test's.
-func (s *site) serve(pattern, address string) {
-	s.replace(pattern, address)
-	s.addresses = append(s.addresses, address)
-}
-
-// serveTLS is like serve, and puts TLS in front of the server.
+// serveTLS is like Serve, and puts TLS in front of the server.
 func (s *site) serveTLS(pattern, address string) {
-	s.serve(pattern, tlstest.Front(s.t, s.tls, address))
+	s.Serve(pattern, tlstest.Front(s.t, s.tls, address))
 }
 
-// server matches the servers of a URL, or a host with its port.
-var server = regexp.MustCompile(`://(?:[^/@\s]*@)?([^/?#'"\s]+)|\b([a-z\d][\w.-]*:\d{4,5})\b`)
-
-// local returns a recipe with the replacements. It fails the test if that still names a server of someone else.
+// local returns a recipe for this machine.
 func (s *site) local(text string) string {
 	s.t.Helper()
-	for _, replace := range s.replacements {
-		text = replace(text)
-	}
-	const scope = "https://www.googleapis.com/auth/" // only a name
-	for _, found := range server.FindAllStringSubmatch(strings.ReplaceAll(text, scope, ""), -1) {
-		for address := range strings.SplitSeq(found[1]+found[2], ",") {
-			if !slices.Contains(s.addresses, address) {
-				s.t.Fatalf("%s is not a server of the test; replace it in:\n%s", address, text)
-			}
-		}
-	}
-	return text
+	return s.Local(s.t, text)
 }
 
 // command returns a command in the site's folder and environment.

@@ -18,13 +18,13 @@ const snsImports = `import (
 `
 
 func snsTrials(p *page) trials {
-	p.leaveOut(`"Principal"`, "the emulator enforces no queue's policy")
-	setup, relay, unwrap := p.block(`^aws `), p.command(`relay`), p.command(`receive .*unwrap=`)
-	publish := program{source: snsImports + p.fenced(`func publishToSNS\(`), function: "publishToSNS"}
-	relayPolicy := p.fenced(`sns:Publish`)
+	p.LeaveOut(`"Principal"`, "the emulator enforces no queue's policy")
+	setup, relay, unwrap := p.Block(`^aws `), p.command(`relay`), p.command(`receive .*unwrap=`)
+	publish := program{source: snsImports + p.Fenced(`func publishToSNS\(`), function: "publishToSNS"}
+	relayPolicy := p.Fenced(`sns:Publish`)
 	// The page sends its reader to SQS's page for the consumer, with another queue.
-	sqs, queue := read(p.t, "sqs"), p.says("that you subscribed, here `(.+?)`")
-	receive, consumerPolicy := sqs.command(`receive`), sqs.fenced(`sqs:ReceiveMessage`)
+	sqs, queue := read(p.T, "sqs"), p.Says("that you subscribed, here `(.+?)`")
+	receive, consumerPolicy := sqs.command(`receive`), sqs.Fenced(`sqs:ReceiveMessage`)
 	receive.command = strings.ReplaceAll(receive.command, "shop-orders.fifo", queue)
 	consumerPolicy = strings.ReplaceAll(consumerPolicy, "shop-orders.fifo", queue)
 
@@ -38,7 +38,7 @@ func snsTrials(p *page) trials {
 		"command": try(relay, receive),
 		"Go":      try(publish, receive),
 		"envelopes": func(t *testing.T, s *site) {
-			s.replace(` --attributes RawMessageDelivery=true`, "")
+			s.Replace(` --attributes RawMessageDelivery=true`, "")
 			try(relay, unwrap)(t, s)
 		},
 	}

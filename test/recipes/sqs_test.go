@@ -3,11 +3,11 @@ package recipes
 import "testing"
 
 func sqsTrials(p *page) trials {
-	setup := p.block(`^aws `)
+	setup := p.Block(`^aws `)
 	relay, receive, plain := p.command(`relay [^&]*$`), p.command(`receive`), p.command(`relay .*plain_body=`)
 	publish, consume := p.functions("publishToSQS", "consumeFromSQS")
-	relayPolicy, consumerPolicy := p.fenced(`sqs:SendMessage`), p.fenced(`sqs:ReceiveMessage`)
-	receivePlain := program{command: receive.command + " " + p.says("reads such messages with `(.+?)`")}
+	relayPolicy, consumerPolicy := p.Fenced(`sqs:SendMessage`), p.Fenced(`sqs:ReceiveMessage`)
+	receivePlain := program{command: receive.command + " " + p.Says("reads such messages with `(.+?)`")}
 
 	try := func(relay, consumer program) func(*testing.T, *site) {
 		return func(_ *testing.T, s *site) {

@@ -10,22 +10,22 @@ import (
 
 // Webhooks have no broker. While the consumer is stopped, the messages wait in the outbox.
 func webhookTrials(p *page) trials {
-	secret, keys := p.take(`^export `), p.block(`^openssl genpkey`)
+	secret, keys := p.Take(`^export `), p.Block(`^openssl genpkey`)
 	relay, receive := p.command(`relay .*'https://[^#]*'$`), p.command(`receive`)
 	publish, consume := p.functions("publishToWebhook", "consumeWebhooks")
-	allow, limits := p.says("`(Allow: .*?)`"), p.block(`^outbox pace`)
+	allow, limits := p.Says("`(Allow: .*?)`"), p.Block(`^outbox pace`)
 
 	try := func(relay, consumer program, setup ...string) func(*testing.T, *site) {
 		return func(t *testing.T, s *site) {
 			need.Program(t, "openssl")
 			s.export(secret)
 			s.env["LISTEN"] = freeport.Address(freeport.For(t))
-			s.serve(`127\.0\.0\.1:8082`, s.env["LISTEN"])
+			s.Serve(`127\.0\.0\.1:8082`, s.env["LISTEN"])
 			// Here hooks.example has a private address, so it needs what the page says for one.
-			s.replace(`(hooks\.example/\w+)#`, "$1#allow=127.0.0.1&")
-			s.replace(`(hooks\.example/\w+)'`, "$1#allow=127.0.0.1'")
-			s.replace(`webhook\.Config\{`, "${0}"+allow+",")
-			s.replace(`"net/http"`, `$0; "net/netip"`)
+			s.Replace(`(hooks\.example/\w+)#`, "$1#allow=127.0.0.1&")
+			s.Replace(`(hooks\.example/\w+)'`, "$1#allow=127.0.0.1'")
+			s.Replace(`webhook\.Config\{`, "${0}"+allow+",")
+			s.Replace(`"net/http"`, `$0; "net/netip"`)
 			s.serveTLS(`hooks\.example`, s.env["LISTEN"])
 			for _, line := range setup {
 				s.outbox(s.shop).OK("", s.words(line)[1:]...)
@@ -40,7 +40,7 @@ func webhookTrials(p *page) trials {
 			try(relay.with("OUTBOX_WEBHOOK_SECRETS="+private), consumer.with("OUTBOX_WEBHOOK_SECRETS="+public))(t, s)
 		}
 	}
-	receiveByID := program{command: strings.TrimSuffix(receive.command, "'") + p.says(`(#endpoint_id=\w+')`)}
+	receiveByID := program{command: strings.TrimSuffix(receive.command, "'") + p.Says(`(#endpoint_id=\w+')`)}
 	return trials{
 		"command":     try(relay, receive),
 		"Go":          try(publish, consume),
