@@ -39,6 +39,7 @@ func (r *Receiver) admit(in event) []message {
 	looped := frozen.HasViaMark(m.Headers, mark)
 	addViaMark(m.Headers, mark)
 	delete(m.Headers, frozen.JobHeader)
+	delete(m.Headers, frozen.ArrivalHeader)
 
 	var err error
 	switch {
@@ -52,7 +53,7 @@ func (r *Receiver) admit(in event) []message {
 		err = in.refused
 		delete(m.Headers, frozen.DeliveryHeader) // a requeue must not go around the middleware
 	case len(m.Payload) > c.MaxPayload:
-		err = fmt.Errorf("message %s has %d bytes, the limit is %d: raise the receiver's max payload; if you then replay the message, it follows newer ones of its key", m.ID, len(m.Payload), c.MaxPayload)
+		err = fmt.Errorf("message %s has %d bytes, the limit is %d: raise the receiver's max payload, discard this, and catch up", m.ID, len(m.Payload), c.MaxPayload)
 	case !headersFit(m.Headers):
 		err = fmt.Errorf("message %s has more than %d bytes of headers", m.ID, maxHeaders)
 	default:
@@ -105,7 +106,9 @@ func (c *Config) keepDead(m outbox.Message, why error) []message {
 	reason := fitValue(text.Clip(why.Error(), 400))
 	content := m.Payload
 	headers := fitHeaders(m.Headers)
-	delete(headers, frozen.ReplacedHeader)                           // only this receiver may say that
+	for _, name := range ownHeaders {
+		delete(headers, name)
+	}
 	headers[frozen.ReasonHeader] = reason + strings.Repeat(" ", 100) // the spaces leave room for a part's number
 	if !headersFit(headers) {
 		encoded, _ := json.Marshal(fitHeaders(m.Headers)) //nolint:errchkjson // strings always encode

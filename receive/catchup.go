@@ -24,6 +24,8 @@ type CatchUpOptions struct {
 	// Again also repairs the keys that have gone on. The consumer gets each from its first missing message to its newest. So it
 	// handles the newer ones a second time, under new ids and with the header "replayof".
 	Again bool
+	// Reorder gives those keys only their missing messages instead, after the newer ones. It excludes Again.
+	Reorder bool
 	// BeforeFirstRun allows messages from before the consumer's first run. Without it, CatchUp fails and stores nothing if it finds one
 	// that the consumer lacks: that may never have been meant for it. A consumer with a Start needs no such permission.
 	BeforeFirstRun bool
@@ -87,7 +89,7 @@ func (c CatchUpResult) Doubts() (doubts []string) {
 func (c CatchUpResult) Complete() bool { return c.Left == 0 && len(c.Doubts()) == 0 }
 
 // CatchUp stores the messages in a consumer's outbox that a producer has published, and that the consumer lacks. No other
-// consumer gets anything. It never stores a message behind a newer one of its key, unless all the newer ones follow again.
+// consumer gets anything. Without Reorder, it never stores a message behind a newer one of its key, unless all the newer ones follow again.
 // A consumer with revisions orders its keys itself, so it gets every missing message that has a revision.
 //
 // The consumer may keep running. Its receivers wait meanwhile, and its backlog may pass its limit. The messages pass no
@@ -95,6 +97,9 @@ func (c CatchUpResult) Complete() bool { return c.Left == 0 && len(c.Doubts()) =
 //
 // The consumer's user needs the roles for operators, relays and consumers.
 func CatchUp(ctx context.Context, from Producer, to *outbox.Outbox, opts CatchUpOptions) (result CatchUpResult, err error) {
+	if opts.Again && opts.Reorder {
+		return result, fmt.Errorf("%s: %w", outbox.ActionCatchUp, &outbox.InvalidError{Field: "reorder", Reason: "excludes again: choose whether the newer messages follow again"})
+	}
 	r, err := New(to, Config{Producers: []Producer{from}, MaxPayload: opts.MaxPayload, Logger: slog.New(slog.DiscardHandler)})
 	if err == nil {
 		err = r.checkCatchUp(ctx, &from, opts.Since)
@@ -195,6 +200,9 @@ func catchUpFlags(from *Producer, opts CatchUpOptions) string {
 	}
 	if opts.Again {
 		flags = append(flags, "--again")
+	}
+	if opts.Reorder {
+		flags = append(flags, "--reorder")
 	}
 	if opts.BeforeFirstRun {
 		flags = append(flags, "--before-first-run")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/operators/donelog"
+	"github.com/outbox-suite/outbox/internal/operators/keyorder"
 	"github.com/outbox-suite/outbox/internal/operators/reception"
 	"github.com/outbox-suite/outbox/internal/operators/spool"
 )
@@ -275,27 +276,28 @@ func (c *comparison) planSome(ctx context.Context, messages []logged) error {
 	return nil
 }
 
-// planKey applies the rule: no message goes behind a newer one of its key, unless all the newer ones follow again.
+// planKey applies the rule of package keyorder to one key.
 func (c *comparison) planKey(messages []logged, has map[[16]byte]bool) {
-	newest := -1 // of those that the consumer has
-	for i, m := range messages {
+	ahead := make(keyorder.Ahead[string], 1)
+	for _, m := range messages {
 		if m.Need == unneeded && has[m.ID] {
-			newest = i
+			ahead.Note(m.Key, m.Seq)
 		}
 	}
-	inOrder := func(m logged) bool { return c.revisions && m.Revision } // the consumer keeps the newer ones waiting
-	first := slices.IndexFunc(messages[:newest+1], func(m logged) bool { return m.Need == missing && !inOrder(m) })
+	passed := func(m logged) bool { return ahead.Passed(m.Key, m.Seq) }
+	setsBack := func(m logged) bool { return passed(m) && (!c.revisions || !m.Revision) } // with revisions, the newer ones wait
+	first := slices.IndexFunc(messages, func(m logged) bool { return m.Need == missing && setsBack(m) })
 	run := first >= 0 && c.opts.Again
 	left := 0
 	for i, m := range messages {
-		wanted := m.Need == missing || m.Need == early && i > newest
+		wanted := m.Need == missing || m.Need == early && !passed(m)
 		if wanted && m.Need == early && m.Older {
 			c.older++
 		}
 		switch {
 		case run && i >= first && (wanted || m.Need == unneeded && has[m.ID]):
 			c.steps.Add(step{First: messages[first].Seq, Seq: m.Seq, ID: m.ID, Run: true, Repeat: !wanted, Key: m.Key})
-		case wanted && (i > newest || inOrder(m)):
+		case wanted && (!setsBack(m) || c.opts.Reorder):
 			c.steps.Add(step{First: m.Seq, Seq: m.Seq, ID: m.ID})
 		case wanted:
 			left++

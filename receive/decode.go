@@ -84,7 +84,7 @@ func (c *Config) read(d *Delivery, spare uuid.UUID) (e event, err error) {
 		return c.finishEvent(e, d, structured.attributes(), err)
 	}
 	if !c.Plain {
-		return e, errors.New("it is not a CloudEvent: to accept plain messages, give --plain or set Plain, and then requeue it")
+		return e, errors.New("it is not a CloudEvent: to accept plain messages, give --plain or set Plain, and restart")
 	}
 	e.Message, err = c.readPlain(d, spare)
 	return e, err

@@ -112,7 +112,7 @@ func (h *handovers) noteTopics(messages []message) (meets bool) {
 
 // watchHandovers checks the open positions before a batch is stored, unless that comes from a subscription.
 func (r *Receiver) watchHandovers(ctx context.Context, b *batch) error {
-	if b.again || len(b.moves) > 0 && b.moves[0].Broker == position.Subscription {
+	if len(b.moves) > 0 && b.moves[0].Broker == position.Subscription {
 		return nil
 	}
 	h := &r.handovers

@@ -12,7 +12,7 @@ func TestEditedHeaderNeedsRoom(t *testing.T) {
 	const room = maxHeaders - len(`{"filler":"","`+outbox.HeaderEdited+`":"1"}`)
 	for size, want := range map[int]string{room: "1", room + 1: ""} {
 		headers := map[string]string{"filler": strings.Repeat("x", size)}
-		markEdited([]message{{Message: outbox.Message{Headers: headers}}}, "1")
+		addIfRoom([]message{{Message: outbox.Message{Headers: headers}}}, outbox.HeaderEdited, "1")
 		if got := headers[outbox.HeaderEdited]; got != want {
 			t.Errorf("beside %d bytes, the count of edits is %q, want %q", size, got, want)
 		}

@@ -55,6 +55,8 @@ func forOperator(it *window.Item) error {
 		return Permanent(errors.New("this is the notice of a loss: discard it: " + reason))
 	case !row.Undecodable:
 		return nil
+	case it.Headers[frozen.OrderHeader] == frozen.Passed:
+		return Permanent(errors.New("undecodable at first: " + frozen.PassedAdvice))
 	case (it.Parked() || it.Row.Replay > 0) && frozen.Redecodes(it.Headers) && frozen.KindOf(it.Row.LastReason) != frozen.Requeued:
 		// An operator has requeued it, or undone its discard. Receivers look for it among the retries.
 		return &handling.LaterError{Err: errors.New(frozen.RequeuedPrefix + reason), Delay: time.Hour}

@@ -24,7 +24,7 @@ type action struct {
 	scoped bool
 	// fields and states list what its query may hold.
 	fields, states []string
-	choose         func(*outbox.Outbox, context.Context, outbox.Filter, int) (*outbox.Selection, error)
+	choose         func(context.Context, *outbox.Outbox, choice) (*outbox.Selection, error)
 	// ofDone is set if it takes done messages. Its form then has a page with the action's name.
 	ofDone bool
 }
@@ -33,8 +33,10 @@ var actions = map[string]action{
 	outbox.ActionRequeue: {
 		Word: "Requeue", past: "requeued",
 		Effect: "The messages become due now, and dead ones start over with no failed attempts. They keep their order, ahead of newer messages of their key.",
-		fields: filterFields("older", "all", "limit"), states: states,
-		choose: (*outbox.Outbox).SelectRequeue,
+		fields: filterFields("older", "all", "limit", "reorder"), states: states,
+		choose: func(ctx context.Context, box *outbox.Outbox, c choice) (*outbox.Selection, error) {
+			return box.SelectRequeueWith(ctx, c.filter, outbox.RequeueOptions{Limit: c.limit, Reorder: c.reorder})
+		},
 	},
 	outbox.ActionDiscard: {
 		Word: "Discard", past: "discarded",
@@ -42,18 +44,27 @@ var actions = map[string]action{
 			"You can bring them back until the retention ends, but not ahead of what was delivered meanwhile.",
 		Danger: true,
 		fields: filterFields("older", "all", "limit"), states: append([]string{outbox.Ready}, states...),
-		choose: (*outbox.Outbox).SelectDiscard,
+		choose: func(ctx context.Context, box *outbox.Outbox, c choice) (*outbox.Selection, error) {
+			return box.SelectDiscard(ctx, c.filter, c.limit)
+		},
 	},
 	outbox.ActionReplay: {
 		Word: "Replay", past: "replayed", ofDone: true,
 		Effect: "The messages are delivered with the same ids, marked as a replay. Consumers skip those they have already handled. " +
-			"One that lacks a message gets it behind the newer ones of its key, so mend a consumer's loss with a catch-up instead.",
-		fields: filterFields("since", "until", "all", "limit"), states: []string{outbox.Published, outbox.Discarded, outbox.Expired},
-		choose: func(box *outbox.Outbox, ctx context.Context, f outbox.Filter, limit int) (*outbox.Selection, error) {
-			return box.SelectReplay(ctx, f, outbox.ReplayOptions{Limit: limit})
+			"To give a consumer messages that it lacks, use a catch-up instead.",
+		fields: filterFields("since", "until", "all", "limit", "reorder"), states: []string{outbox.Published, outbox.Discarded, outbox.Expired},
+		choose: func(ctx context.Context, box *outbox.Outbox, c choice) (*outbox.Selection, error) {
+			return box.SelectReplay(ctx, c.filter, outbox.ReplayOptions{Limit: c.limit, Reorder: c.reorder})
 		},
 	},
-	outbox.ActionUndo:   undoAction(false),
+	outbox.ActionUndo: {
+		Word: "Undo", past: "recovered", ofDone: true,
+		Effect: "Each message returns to its place in its key, ahead of newer ones that still wait. It keeps its id, and is marked as a replay.",
+		fields: contentFields("since", "until", "all", "limit", "reorder"),
+		choose: func(ctx context.Context, box *outbox.Outbox, c choice) (*outbox.Selection, error) {
+			return box.SelectUndo(ctx, c.filter, outbox.UndoOptions{Limit: c.limit, Reorder: c.reorder})
+		},
+	},
 	outbox.ActionEdit:   {}, // see editAction
 	outbox.ActionPause:  {Word: "Pause", scoped: true, fields: scopeFields("for")},
 	outbox.ActionResume: {Word: "Resume", scoped: true, fields: scopeFields("rate")},
@@ -61,20 +72,11 @@ var actions = map[string]action{
 	outbox.ActionExpire: {Word: "Expire", scoped: true, fields: scopeFields("after", "off")},
 }
 
-// undoAction returns an undo with or without the keys that have gone on.
-func undoAction(reorder bool) action {
-	a := action{
-		Word: "Undo", past: "recovered", ofDone: true, Danger: reorder,
-		Effect: "Each message returns to its place in its key, ahead of newer ones that still wait. It keeps its id, and is marked as a replay.",
-		fields: contentFields("since", "until", "all", "limit", "reorder"),
-		choose: func(box *outbox.Outbox, ctx context.Context, f outbox.Filter, limit int) (*outbox.Selection, error) {
-			return box.SelectUndo(ctx, f, outbox.UndoOptions{Limit: limit, Reorder: reorder})
-		},
-	}
-	if reorder {
-		a.Effect += " If its key has gone on, it arrives out of order, and may overwrite newer data at its consumers."
-	}
-	return a
+// A choice says which messages an action takes.
+type choice struct {
+	filter  outbox.Filter
+	limit   int
+	reorder bool
 }
 
 // buttonRow is the data of the buttons beside a dead, ready or recoverable message.
@@ -175,10 +177,11 @@ func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Va
 	}
 	reorder := ""
 	if q.Has("reorder") {
-		data.action = undoAction(true)
+		data.Danger = true
+		data.Effect += " A message whose key has gone on arrives out of order, and may overwrite newer data."
 		reorder = " --reorder"
 	}
-	selection, err := data.choose(p.box, r.Context(), filter, s.limit)
+	selection, err := data.choose(r.Context(), p.box, choice{filter, s.limit, reorder != ""})
 	if err != nil {
 		return err
 	}

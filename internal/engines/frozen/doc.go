@@ -24,6 +24,8 @@
 //	why lost or undecoded   the header "outbox-reason"                                 received.go
 //	span of a loss          the notice's payload, in JSON                              internal/operators/statusreport/loss.go
 //	undecoded delivery      the header "outbox-delivery", in JSON                      receive/undecodable.go
+//	  its first place       the header "outbox-arrival", also of what is decoded       letter.go
+//	  its key has gone on   the header "outbox-order"                                  letter.go
 //
 //	receipt                 an inbox record of the consumer "outbox.received"          received.go
 //	subscriber's progress   a receiver's report, of the owner "outbox.subscriber NAME" internal/operators/control/subscribers.go

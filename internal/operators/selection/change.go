@@ -12,7 +12,15 @@ import (
 // Requeue requeues the messages of a set that are still in their state. It returns their number, even with an error.
 func (s *Source) Requeue(ctx context.Context, set *Set) (int, error) {
 	return s.change(ctx, set, func(ctx context.Context, step []entry) (int, error) {
-		return s.changeParked(ctx, step, entry.unchanged, s.engine.Requeue)
+		var revived int
+		if set.reorder {
+			var err error
+			if revived, err = s.allowReorder(ctx, step); err != nil {
+				return revived, err
+			}
+		}
+		n, err := s.changeParked(ctx, step, entry.unchanged, s.engine.Requeue)
+		return revived + n, err
 	})
 }
 

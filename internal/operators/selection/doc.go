@@ -11,7 +11,8 @@
 //
 //   - source.go reads an outbox in pages. Package sqlrepair has the statements.
 //   - filter.go checks the conditions that a store does not, and list.go lists parked messages by them. headers.go validates a filter's headers.
-//   - near.go notes the headers that nearly match, and letters.go reads what a receiver says about an undecodable message.
+//   - near.go notes the headers that nearly match.
+//   - letters.go reads what a receiver says about an undecodable message, and redecode.go helps it to decode one again.
 //   - window.go searches the done table in short statements, and published.go lists it. onekey.go sorts the rows of a key.
 //   - set.go holds the selected messages in order.
 //   - waiting.go selects for a requeue or a discard, and change.go carries it out.
@@ -21,7 +22,7 @@
 //   - newer.go keeps a replay with new ids from leaving a key in an old state, and members.go finds the keys' messages for it.
 //   - kept.go finds out whether the done table still has all of a replay's span.
 //   - order.go counts what a command does to the order of keys, and keys.go searches the tables for that.
-//   - undo.go selects the discarded messages that can safely return.
+//   - passed.go leaves out the messages whose keys have gone on, and undo.go also those that have expired.
 //   - edit.go reads and stores the contents of edits, in steps of bounded size.
 //   - rest.go finds out whether a message can be edited, and overdue.go whether it will expire instead of being sent.
 //   - notes.go words the warnings, and audit.go shortens a list of ids for the audit log.

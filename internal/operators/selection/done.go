@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/batchsize"
 	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
@@ -15,15 +16,25 @@ type Request struct {
 	// Cursor fixes the times. Its DoneAt and Pos are the rank of the last message that was replayed.
 	Cursor dialect.Cursor
 	NewIDs bool
-	// Reorder lets a replay with new ids leave out the newer messages of its keys.
+	// Reorder lets messages go behind newer ones of their keys.
 	Reorder bool
-	// InOrder makes an undo fail if it cannot return messages to their place.
-	InOrder bool
 	// Tables names the outbox, so that no other accepts its positions.
 	Tables dialect.Tables
 
-	rules   []control.Rule // the pauses and TTLs, once a plan has read them
+	// A plan reads these.
+	rules    []control.Rule // the pauses and TTLs
+	handlers string         // the consumer whose handlers serve the outbox, if any
+
 	resumed bool
+}
+
+// readControls reads what q needs of the controls.
+func (s *Source) readControls(ctx context.Context, q *Request) error {
+	return batchsize.Insist(ctx, s.engine.Dialect, func() error {
+		state, err := control.Read(ctx, s.engine.Store, s.db)
+		q.rules, q.handlers = state.Rules, state.Handlers.Consumer
+		return err
+	})
 }
 
 // keepsOrder reports whether the replay must leave each key with its newest message; see newer.go.
@@ -55,30 +66,27 @@ func (s *Source) ForReplay(ctx context.Context, q Request, limit int) (*Set, err
 	}
 	return collect(limit, func(set *Set) error {
 		set.rules, set.keys = q.rules, make(places)
-		return s.WalkDone(ctx, q, func(r *Row) bool {
-			if q.rank(r).compare(after) > 0 {
-				set.add(r, q.rank(r))
-				set.noteKey(r)
+		return s.donePages(ctx, q, func(page []Row) error {
+			unhandled, err := s.unhandled(ctx, &q, page)
+			for i := 0; i < len(page) && err == nil; i++ {
+				if r := &page[i]; q.rank(r).compare(after) > 0 {
+					e := set.entryOf(r, q.rank(r))
+					if e.Lacked = e.Lacked || unhandled[r.ID]; q.NewIDs {
+						e.Type = r.Type
+					}
+					set.addEntry(e)
+					set.noteKey(r)
+				}
+				if set.full() && q.inDoneOrder() {
+					return errEnough
+				}
 			}
-			return !set.full() || !q.inDoneOrder()
+			return err
 		})
 	})
 }
 
-// WalkDone passes the rows that q would replay to visit, in the order in which they were done, until visit
-// returns false. The source must be full.
-func (s *Source) WalkDone(ctx context.Context, q Request, visit func(*Row) bool) error {
-	return s.donePages(ctx, q, func(page []Row) error {
-		for i := range page {
-			if !visit(&page[i]) {
-				return errEnough
-			}
-		}
-		return nil
-	})
-}
-
-// donePages is like WalkDone, a page at a time.
+// donePages passes the rows that q would replay to visit, a page at a time, in the order in which they were done. The source must be full.
 func (s *Source) donePages(ctx context.Context, q Request, visit func([]Row) error) error {
 	each := func(page []Row) error {
 		page = slices.DeleteFunc(page, func(r Row) bool { return !q.matches(ctx, &r, q.Cursor.Begun) })

@@ -129,12 +129,17 @@ func (s *Source) HavePayloads(ctx context.Context, payloads map[[16]byte][]byte)
 }
 
 // Edit makes a step's edits of one lane, in order. It returns how many it has made, even with an error.
-func (s *Source) Edit(ctx context.Context, edits []dialect.Edit) (total int, err error) {
+func (s *Source) Edit(ctx context.Context, edits []dialect.Edit) (int, error) {
+	return s.edit(ctx, edits, func(done []dialect.Edit) { s.Changed.Add(int64(len(done))) })
+}
+
+// edit is like [Source.Edit], and passes each transaction's edits to report.
+func (s *Source) edit(ctx context.Context, edits []dialect.Edit, report func([]dialect.Edit)) (total int, err error) {
 	err = inParts(ctx, s, &s.writes, edits, func(part []dialect.Edit) error {
 		err := s.engine.Edit(ctx, s.db, part...)
 		if err == nil {
 			total += len(part)
-			s.Changed.Add(int64(len(part)))
+			report(part)
 		}
 		return err
 	})

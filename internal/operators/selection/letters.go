@@ -20,7 +20,7 @@ func PartID(first uuid.UUID, part int) uuid.UUID {
 	return uuid.NewSHA1(first, fmt.Append(nil, part))
 }
 
-// readLetters sets the Letter of the undecodable rows, which are all from one table.
+// readLetters sets the Letter and the Arrival of the undecodable rows, which are all from one table.
 func (s *Source) readLetters(ctx context.Context, table dialect.Table, rows []Row) error {
 	type place struct {
 		id  [16]byte
@@ -32,16 +32,19 @@ func (s *Source) readLetters(ctx context.Context, table dialect.Table, rows []Ro
 			ids = append(ids, rows[i].ID)
 		}
 	}
-	letters := make(map[place]frozen.Letter)
+	letters := make(map[place]Row)
 	err := inParts(ctx, s, &s.lookups, distinct(ids), func(part [][16]byte) error {
 		found, err := s.tables.WithLetters().Lookup(ctx, table, dialect.Filter{IDs: part})
 		for i := range found {
-			letters[place{found[i].ID, found[i].Pos}] = found[i].Letter
+			letters[place{found[i].ID, found[i].Pos}] = found[i]
 		}
 		return err
 	})
 	for i := range rows {
-		rows[i].Letter = letters[place{rows[i].ID, rows[i].Pos}]
+		if rows[i].Undecodable {
+			found := letters[place{rows[i].ID, rows[i].Pos}]
+			rows[i].Letter, rows[i].Arrival = found.Letter, found.Arrival
+		}
 	}
 	return err
 }

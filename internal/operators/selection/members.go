@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/operators/spool"
 )
 
-// A member is a message of a key, as a replay with new ids sees it. Each of its rows tells a part.
+// A member is a message of a key, as a replay sees it. Each of its rows tells a part.
 type member struct {
 	ID      [16]byte
 	KeyHash int64
@@ -18,6 +18,8 @@ type member struct {
 	Late bool
 	// Copy is set if another replay has made it.
 	Copy bool
+	// Type is set only if it is late.
+	Type string
 }
 
 // A census collects the members of keys, in bounded memory. The caller must close it.
@@ -38,17 +40,24 @@ func (s *Source) newCensus(q *Request, keys places) *census {
 
 func (c *census) close() { _ = c.parts.Close() } // it only removes a temporary file
 
-// read adds the keys' rows that are ready after their lane's seq in passed, parked, or done since a time. It raises passed.
-// Only the parked table has an index on keys, so the server searches the others.
+// read adds the rows of [Source.rowsOfKeys].
 func (c *census) read(ctx context.Context, passed map[int]int64, since int64) error {
-	if c.keys != nil && len(c.keys) == 0 {
+	return c.s.rowsOfKeys(ctx, c.keys, passed, since, func(page []Row) error { return c.addPage(ctx, page) })
+}
+
+// rowsOfKeys visits the keys' rows that are ready after their lane's seq in passed, parked, or done since a time. It raises passed.
+// If keys is nil, or too large for a statement, it visits those of all keys.
+// Only the parked table has an index on keys, so the server searches the others.
+func (s *Source) rowsOfKeys(ctx context.Context, keys places, passed map[int]int64, since int64, visit func([]Row) error) error {
+	if len(keys) > Step {
+		keys = nil
+	} else if keys != nil && len(keys) == 0 {
 		return nil
 	}
-	byLane := c.keys.byLane(c.s.lanes)
-	s, tables := c.s, c.s.tables.WithLetters().OfKeys(byLane)
-	visit := func(page []Row) error { return c.addPage(ctx, page) }
+	byLane := keys.byLane(s.lanes)
+	tables := s.tables.WithLetters().OfKeys(byLane)
 	for lane := range s.lanes { // the tables come in the order in which messages move
-		if c.keys != nil && byLane[lane] == nil {
+		if keys != nil && byLane[lane] == nil {
 			continue
 		}
 		err := s.pages(ctx, Row{Seq: passed[lane]}, func(last Row, n int) ([]Row, error) {
@@ -106,7 +115,11 @@ func (c *census) add(r *Row) {
 		return
 	}
 	done := r.State == dialect.Published || r.Dropped()
-	c.parts.Add(member{ID: r.ID, KeyHash: r.KeyHash, Place: r.Seq, Late: !done || r.At >= c.q.Cursor.Begun, Copy: r.Copy})
+	m := member{ID: r.ID, KeyHash: r.KeyHash, Place: r.Seq, Late: !done || r.At >= c.q.Cursor.Begun, Copy: r.Copy}
+	if m.Late {
+		m.Type = r.Type
+	}
+	c.parts.Add(m)
 }
 
 // made reports whether r is one of q's copies. The id of a discarded message's copy does not name the replay.
@@ -177,6 +190,7 @@ func (c *census) join(visit func(member)) error {
 		}
 		whole.Place, whole.Sent = cmp.Or(whole.Place, part.Place), max(whole.Sent, part.Sent)
 		whole.Late, whole.Copy = whole.Late || part.Late, whole.Copy || part.Copy
+		whole.Type = cmp.Or(whole.Type, part.Type)
 	}
 	visit(whole)
 	return nil

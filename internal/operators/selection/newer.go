@@ -14,8 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// A handler must never get a message behind a newer one of its key, unless all the newer ones follow again. A replay with
-// new ids keeps that rule in two ways:
+// A replay with new ids can let the newer messages follow again. So it keeps the rule of package keyorder in two ways:
 //
 //   - It refuses a filter or a limit that leaves out newer done messages. To add them would repeat effects that the operator has excluded.
 //   - No filter can select the messages that wait, or arrive while it runs. It copies those after its last step, if they need it.
@@ -49,6 +48,7 @@ func (p *Plan) checkNewer(ctx context.Context) (waiting int, _ error) {
 	err = c.overtaken(func(m member) error {
 		if m.Late && m.Sent == 0 {
 			waiting++
+			p.Types.add(m.Type)
 			return nil
 		}
 		if left++; left == 1 || m.KeyHash != example.KeyHash {

@@ -2,6 +2,9 @@ package selection
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
@@ -41,6 +44,7 @@ func (c *Counts) WaitingNotes() (notes Notes) {
 	notes.Count(c.Spared.Losses, "notice", "this spares %s of a loss: once you have caught up and verified, discard the notice, and "+nameLoss)
 	notes.Count(c.Spared.Erased, "erased message", "this leaves out %s, whose content is gone: only a discard helps")
 	notes.Count(c.Spared.Final, "oversized or refused message", "this leaves out %s, which neither a requeue nor an edit can help: "+frozen.FinalAdvice)
+	notes.Count(c.Spared.Overtaken, "undecodable message", "this leaves out %s whose key has gone on, or may have: --reorder requeues those too, behind the newer ones")
 	notes.Count(c.OtherParts, "further part", "this also takes %s, because an oversized message is discarded whole")
 	return notes
 }
@@ -58,7 +62,7 @@ func (o Order) DiscardNotes(c *Counts) (notes Notes) {
 	return notes
 }
 
-// Notes returns the notes of a replay.
+// Notes returns the notes of a replay or an undo. Run may add one.
 func (p *Plan) Notes() (notes Notes) {
 	notes.Count(p.Order.Overtaken, "key", "delivery has gone on in %s, so messages would arrive out of order, after newer ones")
 	if p.Order.Doubt != "" {
@@ -69,7 +73,10 @@ func (p *Plan) Notes() (notes Notes) {
 		notes = append(notes, note)
 	}
 	notes.Count(p.waiting, "waiting message", "this includes %s of the same keys, to be delivered now and again behind the copies, so that no key ends in an old state")
-	notes.Count(p.Spared.Overtaken, "message", "this leaves %s discarded for that reason: --reorder sends those too")
+	notes.Count(p.Spared.Overtaken, "message", "this leaves out %s for that reason: --reorder sends those too")
+	if len(p.Types) > 0 {
+		notes = append(notes, "the handlers of these types run again, and each must bear that, as docs/operate/replays.md shows: "+p.Types.String())
+	}
 	notes.Count(p.Spared.Expired, "expired message", "this leaves out %s: to send one anyway, give its --id to outbox replay")
 	notes.Count(p.Spared.Losses, "notice", "this leaves out %s of a loss: to raise an alarm again, "+nameLoss)
 	if p.q.Outcome == dialect.Discarded {
@@ -83,12 +90,20 @@ func (p *Plan) Notes() (notes Notes) {
 	notes.Some(p.Delayed, "will be scheduled again, for the original due time")
 	notes.Some(p.CameDue, "came due while discarded, and may arrive out of order: a scheduled message follows all that its key has by now")
 	notes.Some(p.Undated, "may go out early: they were discarded while scheduled, and no due time is stored, so a replay sends them now")
+	notes.Some(p.Late, "were left out, because their keys may have gone on since the selection")
 	return notes
 }
 
-// Notes returns the notes of an undo. Run may add one.
-func (u *Undo) Notes() Notes {
-	notes := u.Plan.Notes()
-	notes.Some(u.Late, "stayed discarded, because their keys may have gone on since the selection")
-	return notes
+// String lists the types with their counts.
+func (t Types) String() string {
+	var list []string
+	for _, name := range slices.Sorted(maps.Keys(t)) {
+		if name != "" {
+			list = append(list, fmt.Sprintf("%q (%d)", name, t[name]))
+		}
+	}
+	if t[""] > 0 {
+		list = append(list, fmt.Sprintf("others (%d)", t[""]))
+	}
+	return strings.Join(list, ", ")
 }

@@ -36,7 +36,7 @@ func (s *Source) ListDone(ctx context.Context, q Request, limit int, visit func(
 	return next, stopped(err)
 }
 
-// LastDone passes the last limit rows of [Source.WalkDone] (0 means all) to visit, a page at a time. It returns
+// LastDone passes the last limit rows that q would replay (0 means all) to visit, a page at a time. It returns
 // how many rows match.
 func (s *Source) LastDone(ctx context.Context, q Request, limit int, visit func([]Row) error) (total int, _ error) {
 	var last [][16]byte

@@ -32,15 +32,31 @@ type Counts struct {
 	OtherParts int
 	// Final counts the messages that no edit can help.
 	Final int
+	// Lacked counts the done messages that their recipients have not got.
+	Lacked int
+	// Types counts the messages of a replay with new ids.
+	Types Types
 	// Spared counts the messages that match the filter, but are not in the set.
 	Spared Spared
+}
+
+// Types counts messages by their type. Those beyond the first [mostTypes] types count under "".
+type Types map[string]int
+
+const mostTypes = 50
+
+func (t Types) add(name string) {
+	if _, known := t[name]; !known && len(t) >= mostTypes {
+		name = ""
+	}
+	t[name]++
 }
 
 // Spared counts messages by the reason for leaving them out.
 type Spared struct {
 	// Losses counts the notices that the filter does not name.
 	Losses int
-	// Expired and Overtaken count what an undo would send too late, or perhaps out of order.
+	// Expired counts what an undo would send too late, and Overtaken what may arrive behind a newer message of its key.
 	Expired, Overtaken int
 	// Erased and Final count what no requeue can help; see frozen.Letter.
 	Erased, Final int
@@ -55,6 +71,7 @@ type Set struct {
 	entries *spool.Spool[entry]
 	limit   int // 0 means none
 	added   int
+	reorder bool           // of a requeue
 	rules   []control.Rule // for Unpaused
 	keys    places         // a replay's keys, without seqs, or nil if they are more than Step
 }
@@ -71,7 +88,11 @@ type entry struct {
 	CameDue          bool
 	Paused, Loss     bool
 	Placed           bool // it has a place in a key
+	Lacked           bool // it is done, but its recipients have not got it
+	Undecodable      bool
 	Final            bool // see [frozen.Letter]
+
+	Type string // only in a replay with new ids
 }
 
 // A rank orders entries.
@@ -110,19 +131,25 @@ func collect(limit int, fill func(*Set) error) (*Set, error) {
 }
 
 // add adds a row. A message that is added twice with the same rank counts once.
-func (s *Set) add(r *Row, at rank) {
+func (s *Set) add(r *Row, at rank) { s.addEntry(s.entryOf(r, at)) }
+
+func (s *Set) addEntry(e entry) {
+	s.entries.Add(e)
+	s.added++
+}
+
+func (s *Set) entryOf(r *Row, at rank) entry {
 	e := entry{Rank: at, ID: r.ID, Seq: r.Seq, Created: r.Created, At: r.At, State: int8(slices.Index(states, r.State))} //nolint:gosec // there are few states
 	e.KeyHash = r.KeyHash
 	e.Placed = r.Key.Valid && r.Seq != 0
-	e.Loss, e.Final = r.Loss, r.Letter.Final
+	e.Loss, e.Final, e.Undecodable, e.Lacked = r.Loss, r.Letter.Final, r.Undecodable, r.Dropped()
 	if r.State == dialect.Discarded && r.Seq == 0 && !r.Loss {
 		e.Delayed = r.Due > r.Now
 		e.CameDue = r.Key.Valid && r.Due != 0 && !e.Delayed
 		e.Undated = r.Due == 0 && r.Unmarked == ""
 	}
 	e.Paused = paused(r, s.rules)
-	s.entries.Add(e)
-	s.added++
+	return e
 }
 
 // noteKey adds a row's key to keys.
@@ -140,7 +167,7 @@ func (s *Set) noteKey(r *Row) {
 func (s *Set) full() bool { return s.limit > 0 && s.added >= s.limit }
 
 func (s *Set) count() error {
-	s.States = make(map[string]int)
+	s.States, s.Types = make(map[string]int), make(Types)
 	return s.each(func(e entry) {
 		s.Len++
 		if s.Len <= Step {
@@ -149,6 +176,12 @@ func (s *Set) count() error {
 			s.IDs = nil
 		}
 		s.States[states[e.State]]++
+		if e.Type != "" {
+			s.Types.add(e.Type)
+		}
+		if e.Lacked {
+			s.Lacked++
+		}
 		if e.Final {
 			s.Final++
 		}

@@ -22,23 +22,24 @@ var Replay = cli.Command{
 	Help: `
 Published, discarded and expired messages are called done, and are kept until the
 retention ends. This command publishes them again, oldest first, with the same ids and
-marked as a replay. Consumers that deduplicate by id will skip them, but one that lacks
-a message gets it behind the newer ones of its key: to mend one consumer's loss, use
-outbox catch-up. Discarded messages are replayed only with --id or --state discarded,
-which includes the expired ones. --state expired selects only those. A replay has no
-deadline. Give a filter, or --all.
+marked as a replay. Our consumers skip the ids that they have, so that is for other
+readers. To give a consumer what it lacks, use outbox catch-up. Give a filter, or --all.
 
-In a replay of only discarded or expired messages, each returns to its old place in
-its key, and is not selected again. A scheduled one keeps its due time. With --new-ids
-or published messages, all go behind the waiting ones instead. The dry run counts the
-keys that have gone on, whose messages would arrive out of order. To take a discard
-back, prefer outbox undo, which leaves out those keys and expired messages.
+Discarded messages are replayed only with --id or --state discarded, which includes the
+expired ones. --state expired selects only those. Each returns to its old place in its
+key, without a deadline, and is not selected again. A scheduled one keeps its due time.
+With --new-ids or published messages, all go behind the waiting ones instead.
+
+It leaves out and counts a discarded or expired message whose key has gone on. In a
+consumer's own outbox, it does the same with a message that no handler has got, such as
+an ignored one. --reorder sends those too, after the newer ones.
 
 With --new-ids, consumers handle the messages again: each gets a new id, and the
 header replayof with its old one. To reach only one consumer, replay that consumer's
 own outbox, with its name as --prefix. No key may end in an older state. So it refuses a
 filter or a limit that leaves out a newer done message of a selected key, and it also
 repeats the newer ones that wait or arrive meanwhile. --reorder turns both off.
+The dry run lists the types whose handlers would run again.
 
 --since and --until select by the time a message was done. Give a timestamp, or an age
 by the database's clock.
@@ -71,7 +72,7 @@ server's timeout ends the search, narrow it with --since and --until.` + scope.C
 		fs.IntVar(&opts.Rate, "rate", 0, "a rate limit: replay at most this `number` of messages per second in each outbox; 0: no limit")
 		fs.StringVar(&opts.Resume, "resume", "", "continue from the `position` that an interrupted replay printed; use the same filter")
 		fs.BoolVar(&opts.NewIDs, "new-ids", false, "give the messages new ids, so that consumers handle them again")
-		fs.BoolVar(&opts.Reorder, "reorder", false, "with --new-ids, take only the selected messages, although they may then overwrite newer data")
+		fs.BoolVar(&opts.Reorder, "reorder", false, "take exactly the selected messages, although they may then overwrite newer data")
 		fs.BoolVar(&opts.DryRun, "dry-run", false, "count the messages without changing them")
 		asJSON := fs.Bool("json", false, "print a JSON object with the number")
 		return func(ctx context.Context, p *cli.Process) error {
@@ -128,7 +129,7 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 }
 
 const sameIDsHint = "consumers skip the messages that they have handled; --new-ids makes them handle those again\n" +
-	"a consumer that lacks a message gets it behind the newer ones of its key; outbox catch-up mends one consumer's loss in order\n"
+	"to give a consumer messages that it lacks, use outbox catch-up: a replay would bring them behind newer ones\n"
 
 // incomplete marks the reply of a replay whose span a purge has reached, unless keptSince is zero.
 func incomplete(reply scope.Reply, keptSince time.Time) (scope.Reply, error) {

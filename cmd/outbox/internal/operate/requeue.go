@@ -23,6 +23,10 @@ Retries dead messages (dead letters) now, and resets their attempts. With --stat
 Held messages follow automatically, and shelved ones wait for their pause or rate
 limit. Messages keep their order, ahead of newer ones of their key. It leaves out
 erased messages, and those that a consumer has refused or found oversized.
+
+A receiver decodes a consumer's undecodable message again. If its key has gone on, it
+becomes a dead letter again, and only --reorder lets it follow the newer ones.
+
 It is safe while relays run. Give a filter, or --all.` + editHelp + scope.ChangeHelp,
 	Examples: `
   outbox requeue --topic orders --dry-run
@@ -30,9 +34,9 @@ It is safe while relays run. Give a filter, or --all.` + editHelp + scope.Change
   outbox requeue --config shop.yaml --outbox billing --all`,
 	FlagGroups: []cli.FlagGroup{
 		filterGroup,
-		{Title: "Requeue flags", Names: "dry-run limit payload-file max-payload"},
+		{Title: "Requeue flags", Names: "dry-run limit reorder payload-file max-payload"},
 	},
-	Setup: changeSetup("requeued", parkedStates, (*outbox.Outbox).SelectRequeue),
+	Setup: changeSetup("requeued", parkedStates, (*outbox.Outbox).SelectRequeueWith),
 }
 
 // Discard is the command outbox discard.
@@ -66,20 +70,23 @@ undo takes a discard back until the retention ends, unless the key has gone on.`
 		filterGroup,
 		{Title: "Discard flags", Names: "dry-run limit"},
 	},
-	Setup: changeSetup("discarded", waitingStates, (*outbox.Outbox).SelectDiscard),
+	Setup: changeSetup("discarded", waitingStates, func(o *outbox.Outbox, ctx context.Context, f outbox.Filter, opts outbox.RequeueOptions) (*outbox.Selection, error) {
+		return o.SelectDiscard(ctx, f, opts.Limit)
+	}),
 }
 
 // changeSetup returns the setup for a command that changes messages in the given states.
 func changeSetup(
 	done string,
 	states []string,
-	choose func(*outbox.Outbox, context.Context, outbox.Filter, int) (*outbox.Selection, error),
+	choose func(*outbox.Outbox, context.Context, outbox.Filter, outbox.RequeueOptions) (*outbox.Selection, error),
 ) func(*flag.FlagSet) cli.Action {
 	return func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var f filterFlags
 		var by actor
 		var edit editFlags
+		var reorder bool
 		s.ChangeFlags(fs)
 		f.flags(fs)
 		by.flags(fs)
@@ -87,6 +94,7 @@ func changeSetup(
 		if done == "requeued" {
 			f.explained = outbox.Shelved
 			edit.flags(fs)
+			fs.BoolVar(&reorder, "reorder", false, "let undecodable messages follow newer ones of their keys, although they may then overwrite newer data")
 		}
 		useful := slices.DeleteFunc(slices.Clone(states), func(s string) bool { return s == f.explained })
 		f.states(fs, "messages in this `state`: "+oneOf(useful)+"; may be repeated; default: dead, and any with --id", useful...)
@@ -94,6 +102,9 @@ func changeSetup(
 		dryRun := fs.Bool("dry-run", false, "count the messages without changing them")
 		asJSON := fs.Bool("json", false, "print a JSON object with the number")
 		return func(ctx context.Context, p *cli.Process) error {
+			if edit.given && reorder {
+				return cli.Usagef("reorder is not for --payload-file: edit the message first, and requeue it with --reorder if it is dead again")
+			}
 			if edit.given {
 				return edit.run(ctx, p, editRequest{scope: &s, filter: f.Filter, limit: *limit, by: by, dryRun: *dryRun, asJSON: *asJSON})
 			}
@@ -111,7 +122,7 @@ func changeSetup(
 					tellRetries(ctx, p, o, f.Filter)
 					tellShelved(ctx, p, o, f.Filter)
 				}
-				selection, err := choose(o.Outbox, ctx, f.Filter, *limit)
+				selection, err := choose(o.Outbox, ctx, f.Filter, outbox.RequeueOptions{Limit: *limit, Reorder: reorder})
 				if err != nil {
 					return scope.Reply{}, err
 				}

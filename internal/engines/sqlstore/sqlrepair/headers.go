@@ -28,6 +28,7 @@ func (t *Tables) judgeHeaders(r *Row, stored []byte) {
 	// Erased headers give none. If a value is not a string, the others still count.
 	_ = json.Unmarshal(stored, &headers)
 	r.Letter, r.ReplayOf = frozen.ReadLetter(r.Type, headers), headers[frozen.ReplayOfHeader]
+	r.Arrival = frozen.ReadArrival(headers)
 	r.Original, r.Copy = frozen.OriginalOf(r.ID, headers)
 	r.HasHeaders = len(t.headers) > 0 && hasHeaders(headers, t.headers)
 	if !r.HasHeaders {
