@@ -204,7 +204,7 @@ func TestOversizedMessageIsDiscardedWhole(t *testing.T) {
 		requeue, err := f.o.SelectRequeue(ctx, outbox.Filter{All: true}, 0)
 		f.must(err)
 		f.must(requeue.Close())
-		if notes := fmt.Sprint(requeue.Notes()); requeue.Len() > 0 || !strings.Contains(notes, "send it again") {
+		if notes := fmt.Sprint(requeue.Notes()); requeue.Len() > 0 || !strings.Contains(notes, "catch-up") {
 			t.Errorf("a requeue takes %d messages with the notes %s, want none, and advice", requeue.Len(), notes)
 		}
 		for i := range parts + 1 {

@@ -40,6 +40,10 @@ func (f *Fixture) checkKeyOrder(owner *Fixture) {
 
 	s = selected(box.SelectReplay(ctx, discarded, outbox.ReplayOptions{NewIDs: true, Reorder: true}))
 	f.Is("order of a replay that appends", s.Order(), outbox.Order{OvertakenKeys: 2})
+	s = selected(box.SelectReplay(ctx, discarded, outbox.ReplayOptions{}))
+	f.Is("a replay in place, which leaves out b1", []any{s.Len(), s.Order()}, []any{2, outbox.Order{OvertakenKeys: 1}})
+	s = selected(box.SelectReplay(ctx, outbox.Filter{States: []string{outbox.Published, outbox.Discarded}}, outbox.ReplayOptions{}))
+	f.Is("a replay behind a2, which leaves out a1 too", []any{s.Len(), s.Order()}, []any{3, outbox.Order{OvertakenKeys: 2}})
 	s = selected(box.SelectUndo(ctx, discarded, outbox.UndoOptions{}))
 	f.Is("order of the undo", s.Order(), outbox.Order{OvertakenKeys: 1})
 	f.Is("restored", f.apply(box, s), 1)
