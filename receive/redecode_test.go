@@ -59,7 +59,7 @@ func (f *fixture) requeueAll(opts outbox.RequeueOptions) (int, string) {
 	s, err := f.o.SelectRequeueWith(f.t.Context(), outbox.Filter{All: true}, opts)
 	f.must(err)
 	defer s.Close()
-	operator, err := f.o.As("ann", "")
+	operator, err := f.o.As("ann", "a test")
 	f.must(err)
 	n, err := operator.Apply(f.t.Context(), s)
 	f.must(err)
@@ -69,7 +69,7 @@ func (f *fixture) requeueAll(opts outbox.RequeueOptions) (int, string) {
 // correct edits the dead letter of a broken step.
 func (f *fixture) correct(name string) {
 	f.t.Helper()
-	operator, err := f.o.As("ann", "")
+	operator, err := f.o.As("ann", "a test")
 	f.must(err)
 	for _, m := range f.dead() {
 		if string(f.payload(m.ID)) == string(brokenStep(name).Body) {
