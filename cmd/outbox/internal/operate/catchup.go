@@ -32,7 +32,8 @@ meant for it. Then begin the span at that run, or add --before-first-run to get 
 No key goes back to an older state. If the consumer has a newer message of a key, the
 command leaves that key alone, lists it, and exits with 3. With --again, the consumer
 gets each such key from its first missing message to its newest. It then handles the
-newer ones a second time, under new ids.
+newer ones a second time, under new ids, so its handlers must bear that. With --reorder,
+it gets only the missing ones, after the newer ones.
 
 It exits with 4 if messages may be missing that it cannot bring back, as when the
 producer has purged a part of the span, or if a topic seems to be mistyped. A dry run
