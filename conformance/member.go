@@ -215,7 +215,10 @@ func (m *member) expectLost(when string, atLeast int) {
 
 // lost returns the losses that the member has reported.
 func (m *member) lost(counts outbox.Stats) []statusreport.Loss {
-	losses, err := statusreport.ReadLosses(m.c.t.ctx, m.box, counts)
+	if counts.Scheduled == 0 {
+		return nil
+	}
+	losses, err := statusreport.ReadLosses(m.c.t.ctx, m.box)
 	m.c.t.must(err, "read the losses")
 	return losses
 }

@@ -123,9 +123,9 @@ func (w *brokerWatch) explain(s *outbox.ReceiverState) error {
 	case w.empty, w.traffic.caughtUp:
 		return nil
 	case w.last > 0:
-		return fmt.Errorf("the broker counts %d and delivers none: run again once no other instance, delay or open transaction holds them", w.last)
+		return fmt.Errorf("the source counts %d and delivers none: run again once no other instance, delay or open transaction holds them", w.last)
 	case w.last == 0:
-		return errors.New("the source does not report: check that the broker answers, and that a source of your own keeps calling Sink.Waiting")
+		return errors.New("the source does not report: check that its server answers, and that a source of your own keeps calling Sink.Waiting")
 	case w.cannotCount():
 		return errUncounted
 	default:

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/engines/sqlstore/sqlrepair"
 	"github.com/outbox-suite/outbox/internal/engines/sqltx"
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
@@ -145,7 +144,7 @@ func (c *Consumer) readReach(ctx context.Context) (*reach, error) {
 		return r, err
 	}
 	// A receiver records a loss before it catches up past it.
-	losses, err := statusreport.ReadLosses(ctx, c.outbox, outbox.Stats{Scheduled: 1})
+	losses, err := statusreport.ReadLosses(ctx, c.outbox)
 	if err != nil {
 		return nil, err
 	}

@@ -80,7 +80,7 @@ func TestReadyAwaitsTheSourcesLogin(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		source := make(scriptedSource)
 		c := runUntilCleanup(t, source)
-		wantReadiness(t, c, "not logged in")
+		wantReadiness(t, c, "not connected")
 		source <- func(context.Context, receive.Sink) error { return errors.New("sesame is the wrong password") }
 		wantReadiness(t, c, "the receiver fails")
 		source <- func(_ context.Context, sink receive.Sink) error {
@@ -96,7 +96,7 @@ func TestReadyAtTheBacklogLimit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		source := make(scriptedSource)
 		c := runUntilCleanup(t, source)
-		wantReadiness(t, c, "not logged in")
+		wantReadiness(t, c, "not connected")
 		if err := uitest.Operator(t, c.Outbox(), "").Pause(t.Context(), outbox.Scope{}, 0); err != nil {
 			t.Fatal(err)
 		}

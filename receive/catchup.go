@@ -72,7 +72,7 @@ func (c CatchUpResult) Doubts() (doubts []string) {
 		}
 	}
 	if !c.KeptSince.IsZero() {
-		doubts = append(doubts, "the producer has kept its messages only since "+c.KeptSince.UTC().Add(time.Second-1).Format(time.RFC3339)+": send older ones again from its own data")
+		doubts = append(doubts, "the producer has kept its messages only since "+c.KeptSince.UTC().Add(time.Second-1).Format(time.RFC3339)+": backfill older ones from its own data")
 	}
 	count := func(n int, what string) {
 		if n > 0 {
@@ -160,7 +160,7 @@ func (c *comparison) refuseOlder() error {
 	first := c.firstRun.UTC().Format(time.RFC3339Nano)
 	remedy := "give --since " + first
 	if !c.result.Since.Before(c.firstRun) {
-		remedy = "first let the consumer take what waits at its broker"
+		remedy = "first let the consumer take what waits at its source"
 	}
 	return fmt.Errorf("%w: %d of the missing messages are from before the consumer's first run at %s, and may not be meant for it: "+
 		"to leave them out, %s; to get them, give --before-first-run or set BeforeFirstRun", outbox.ErrInvalid, c.older, first, remedy)

@@ -201,6 +201,6 @@ func abandoned(p position.Position) Loss {
 	return Loss{
 		ID: fmt.Sprint("left ", p.Incarnation, " at ", pos, " in ", generation), Topic: p.Topic, OneTopic: true, Since: since,
 		Reason: "the topic now comes from another source, which may lack what the consumer's subscription had not read: " +
-			"before such a switch, run outbox close-position; see docs/consume/subscriptions.md#switching-to-a-broker",
+			"before such a switch, run outbox close-position",
 	}
 }

@@ -29,7 +29,7 @@ func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error)
 	defer r.lossesEnded.Add(1)
 	notice, store := r.noticeOf(loss), r.storeNotice
 	if loss.Recurs {
-		open, err := statusreport.ReadLosses(ctx, r.outbox, outbox.Stats{Scheduled: 1})
+		open, err := statusreport.ReadLosses(ctx, r.outbox)
 		same := slices.IndexFunc(open, func(l statusreport.Loss) bool { return l.Topic == notice.Topic && l.Reason == notice.Reason })
 		if err != nil {
 			return uuid.Nil, r.wrap("look for losses", err)
@@ -57,10 +57,18 @@ func (r *Receiver) recordLoss(ctx context.Context, loss Loss) (uuid.UUID, error)
 		}
 	})
 	if fresh {
-		r.log.ErrorContext(ctx, "messages are lost, or may be", "topic", notice.Topic, "span", notice.Span(), "reason", notice.Reason,
-			"remedy", notice.Advice(shell.Place{Flags: shell.Selector(r.outbox.Tables())}))
+		r.logLoss(ctx, &notice)
 	}
 	return notice.ID, nil
+}
+
+// logLoss logs a notice, with an attribute for each step.
+func (r *Receiver) logLoss(ctx context.Context, notice *statusreport.Loss) {
+	args := []any{"topic", notice.Topic, "span", notice.Span(), "reason", notice.Cause()}
+	for i, step := range notice.Steps(shell.Place{Flags: shell.Selector(r.outbox.Tables())}) {
+		args = append(args, fmt.Sprint("step", i+1), step)
+	}
+	r.log.ErrorContext(ctx, "messages are lost, or may be", args...)
 }
 
 // noticeOf returns the loss's own notice.
@@ -68,7 +76,10 @@ func (r *Receiver) noticeOf(loss Loss) statusreport.Loss {
 	notice := statusreport.Loss{
 		ID: loss.uuid(), Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), At: time.Now(), Reason: fitValue(text.Clip(loss.Reason, 600)),
 		Messages: loss.Messages, Since: loss.Since.UTC().Truncate(time.Millisecond), MaybeEarlier: loss.maybeEarlier, Outgoing: loss.outgoing,
-		BeforeStart: loss.BeforeStart,
+		BeforeStart: loss.BeforeStart, Purged: loss.Purged, PartlyPurged: loss.partlyPurged, Remedy: fitValue(text.Clip(loss.Remedy, 300)),
+	}
+	if notice.Remedy != "" {
+		notice.Reason += ": " + notice.Remedy
 	}
 	if loss.Messages > 0 {
 		notice.Reason = fmt.Sprintf("%d lost: %s", loss.Messages, notice.Reason)
@@ -95,6 +106,10 @@ func (r *Receiver) producersTopic(topic string) string {
 // storeNotice stores a notice, and reports whether its id is new.
 func (r *Receiver) storeNotice(ctx context.Context, notice *statusreport.Loss) (fresh bool, _ error) {
 	payload, err := json.Marshal(notice.LossFacts)
+	if len(payload) > r.cfg.MaxPayload { // the reason has the remedy too
+		notice.Remedy = ""
+		payload, err = json.Marshal(notice.LossFacts)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -133,8 +148,11 @@ func thisHour() string { return time.Now().UTC().Format("2006-01-02T15") }
 // countLosses counts the losses that no operator has acknowledged, whichever instance has noticed them.
 // The caller reads ended from lossesEnded before it reads parked. If recordLoss has run since, the count is dropped:
 // the new loss would be missing, or count twice.
-func (r *Receiver) countLosses(ctx context.Context, parked outbox.Stats, ended int64) error {
-	losses, err := statusreport.ReadLosses(ctx, r.outbox, parked)
+func (r *Receiver) countLosses(ctx context.Context, parked outbox.Stats, ended int64) (err error) {
+	var losses []statusreport.Loss
+	if parked.Scheduled > 0 {
+		losses, err = statusreport.ReadLosses(ctx, r.outbox)
+	}
 	if err != nil {
 		return r.wrap("look for losses", err)
 	}

@@ -72,9 +72,14 @@ type Loss struct {
 	Recurs bool
 	// BeforeStart says that the messages are older than the place where a new consumer has begun. No key waits for their revisions.
 	BeforeStart bool
+	// Purged says that the producer no longer has the messages. The notice then advises a backfill instead of a catch-up.
+	Purged bool
 	// Reason says what has happened and how to prevent it, without secrets, keys or payloads. The notice adds how to recover.
 	Reason string
+	// Remedy says what an operator must do to end a cause that goes on. It is the notice's first step, and may be empty.
+	Remedy string
 
+	partlyPurged bool   // the producers no longer have some of the messages
 	unmended     string // why the receiver has not mended it
 	maybeEarlier bool   // Since is only as far back as the receiver can see
 	outgoing     bool   // other consumers lack the messages

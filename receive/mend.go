@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/handling/hold"
 	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/operators/statusreport"
 )
 
 // mendPatience is how long a receiver waits for a producer's log. The broker's retention keeps running meanwhile.
@@ -48,7 +49,8 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) (uuid.UUID, error) {
 	if told.Before(r.State().JoinedAt) { // the margin may have messages that were never meant for this consumer
 		since = latest(since, told)
 	}
-	filled, doubts := r.mend(ctx, since)
+	m := r.mend(ctx, since)
+	doubts := m.doubts
 	if len(doubts) == 0 && since.After(loss.Since) {
 		doubts = r.lacksSince(ctx, loss.Since)
 	}
@@ -58,10 +60,12 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) (uuid.UUID, error) {
 	doubts = append(doubts, r.uncovered(loss, certain)...)
 	r.noteMend(id, len(doubts) == 0)
 	if len(doubts) == 0 {
-		r.log.InfoContext(ctx, "receiver has mended the loss", "topic", loss.Topic, "filled", filled)
+		r.log.InfoContext(ctx, "receiver has mended the loss", "topic", loss.Topic, "filled", m.filled)
 		return uuid.Nil, nil
 	}
-	loss.unmended = fmt.Sprintf("The receiver has filled in %d from its producers, but cannot mend the loss: %s", filled, strings.Join(doubts, "; "))
+	loss.unmended = fmt.Sprintf(statusreport.AfterMend+"%d from its producers, but cannot mend the loss: %s", m.filled, strings.Join(doubts, "; "))
+	loss.Purged = m.purges == len(doubts) // a catch-up would find nothing more
+	loss.partlyPurged = m.purges > 0 && !loss.Purged
 	return r.recordLoss(ctx, loss)
 }
 
@@ -140,12 +144,18 @@ func (r *Receiver) noteMend(id uuid.UUID, mended bool) {
 	r.mends[id] = mended
 }
 
-// mend holds the receivers, and catches up with each producer. It returns the number of messages that it has stored, and
-// why some may still be missing.
-func (r *Receiver) mend(ctx context.Context, since time.Time) (filled int, doubts []string) {
+// A mending is the result of a mend.
+type mending struct {
+	filled int      // the messages that it has stored
+	doubts []string // why some may still be missing
+	purges int      // how many of the doubts say that a producer has purged a part of the span
+}
+
+// mend holds the receivers, and catches up with each producer.
+func (r *Receiver) mend(ctx context.Context, since time.Time) (m mending) {
 	h, err := hold.Take(ctx, r.outbox, r.gate)
 	if err != nil {
-		return 0, []string{r.wrap("hold the receivers", err).Error()}
+		return mending{doubts: []string{r.wrap("hold the receivers", err).Error()}}
 	}
 	defer h.Release(ctx)
 	deadline := time.Now().Add(mendPatience)
@@ -158,7 +168,7 @@ func (r *Receiver) mend(ctx context.Context, since time.Time) (filled int, doubt
 			c := newComparison(r, from, CatchUpOptions{Since: since, BeforeFirstRun: true}) // the source has dated the loss
 			err := c.run(ctx, h)
 			result := c.result
-			filled += result.Filled
+			m.filled += result.Filled
 			mayPass := result.Unsettled > 0 || err != nil && !from.refuses(err)
 			if mayPass && time.Now().Before(deadline) && backoff.Sleep(ctx, backoff.Shared.Delay(try, time.Second, maxBackoff)) {
 				r.noteMending(ctx, try, err)
@@ -167,11 +177,14 @@ func (r *Receiver) mend(ctx context.Context, since time.Time) (filled int, doubt
 			if mayPass && ctx.Err() == nil {
 				r.gaveUp.Store(new(time.Now()))
 			}
-			doubts = append(doubts, mendDoubts(result, err)...)
+			m.doubts = append(m.doubts, mendDoubts(result, err)...)
+			if err == nil && !result.KeptSince.IsZero() {
+				m.purges++
+			}
 			break
 		}
 	}
-	return filled, doubts
+	return m
 }
 
 // lacksSince returns a doubt if the consumer lacks messages in a margin that a mend has left out. It stores none.

@@ -107,10 +107,15 @@ func TestInstancesMendTogether(t *testing.T) {
 
 func TestMendRecordsWhatItCannotMend(t *testing.T) {
 	for want, harm := range map[string]func(*shipper, *fixture) receive.Loss{
-		"only since": func(p *shipper, _ *fixture) receive.Loss {
+		"the producer no longer has them": func(p *shipper, _ *fixture) receive.Loss {
 			p.exec("DELETE FROM outbox_done")
 			return receive.Loss{}
 		},
+		"for those that the producer has purged": func(p *shipper, _ *fixture) receive.Loss {
+			p.exec("DELETE FROM outbox_done")
+			return receive.Loss{MayLast: true}
+		},
+		"trimmed; end the cause: stop it; catch up": func(*shipper, *fixture) receive.Loss { return receive.Loss{Lasting: true, Remedy: "stop it"} },
 		"newer messages already: 1": func(p *shipper, f *fixture) receive.Loss {
 			f.store(p.ship("k")...)
 			return receive.Loss{}

@@ -16,7 +16,7 @@ func (r *Receiver) Ready(context.Context) error {
 	case s.Failure != "":
 		return errors.New("the receiver fails: see the log")
 	case !r.connected.Load():
-		return errors.New("the receiver has not logged in at its broker yet")
+		return errors.New("the receiver has not connected to its source yet")
 	}
 	return nil
 }

@@ -465,7 +465,7 @@ func TestVerifyFindsTheGapOfARestore(t *testing.T) {
 			if state == receive.Missing {
 				a.want(receive.NotHandled, 0, "k:missing")
 			} else {
-				a.want(receive.CannotKnow, 0, "k:unknown", "a broker may still have")
+				a.want(receive.CannotKnow, 0, "k:unknown", "its source may still have")
 			}
 		})
 	}

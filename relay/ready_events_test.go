@@ -103,14 +103,14 @@ func TestReadyNoticesStandstill(t *testing.T) {
 		"all is paused":           {"", []relay.Event{away, paused}, ""},
 		"a topic is paused":       {"", []relay.Event{topic}, "have not moved"},
 		"paused for the broker":   {takeOne, []relay.Event{away, topic}, ""},
-		"no broker, and a pause":  {takeOne, []relay.Event{topic, away}, "for an unavailable broker"},
+		"no broker, and a pause":  {takeOne, []relay.Event{topic, away}, "for an unavailable destination"},
 		"empty":                   {takeAll, nil, ""},
 		"this relay drains":       {"", []relay.Event{relay.Settled{Published: 1}}, ""},
 		"another relay drains":    {takeOne, nil, ""},
-		"parked for the broker":   {takeOne, []relay.Event{away, relay.BreakerClosed{Topic: "t"}}, "for an unavailable broker"},
+		"parked for the broker":   {takeOne, []relay.Event{away, relay.BreakerClosed{Topic: "t"}}, "for an unavailable destination"},
 		"no broker, and no work":  {takeAll, []relay.Event{away}, ""},
 		"the broker is back":      {takeOne, []relay.Event{away, relay.BreakerClosed{}}, ""},
-		"calls time out":          {takeOne, []relay.Event{timedOut(t)}, "for an unavailable broker"},
+		"calls time out":          {takeOne, []relay.Event{timedOut(t)}, "for an unavailable destination"},
 		"parked for just a topic": {takeOne, []relay.Event{relay.BreakerOpened{Topic: "t"}}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

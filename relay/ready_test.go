@@ -153,7 +153,7 @@ func TestReadyWithoutProberFollowsTheBacklog(t *testing.T) {
 		for range 12 {
 			sendOrder(t, r)
 		}
-		wantReadiness(t, r, "unavailable broker")
+		wantReadiness(t, r, "unavailable destination")
 		b.mayPublish.Store(true)
 		time.Sleep(time.Minute)
 		wantReadiness(t, r, "")

@@ -38,8 +38,8 @@ func (m *member) newOverruns(s *survey, starts, ends offsets) (losses []receive.
 		}
 		losses = append(losses, receive.Loss{
 			ID: fmt.Sprintf("overrun %s %x/%d/%d", p.topic, m.topics[p.topic], p.number, at.offset), Topic: p.topic, Since: since,
-			Reason: fmt.Sprintf("Kafka deletes records that the group %q has not stored, because the consumer takes no more: "+
-				"make room in its backlog, and %s", m.group, keepLonger),
+			Reason: fmt.Sprintf("Kafka deletes records that the group %q has not stored, because the consumer takes no more", m.group),
+			Remedy: "make room in the backlog, and " + keepLonger,
 		})
 	}
 	for _, l := range losses {

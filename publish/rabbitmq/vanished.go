@@ -78,7 +78,7 @@ func (r *reader) vanished(past receive.Past) receive.Loss {
 	}
 	if r.Exchange == "" {
 		lost.MayLast = true
-		lost.Reason += ". If it had bindings, add them again"
+		lost.Remedy = "if the queue had bindings, add them again"
 	}
 	return lost
 }

@@ -391,7 +391,7 @@ func TestAddedStreamIsReadFromItsStart(t *testing.T) {
 		cancel()
 		runErr := <-stopped
 		stats, statsErr := o.Stats(t.Context())
-		losses, err := statusreport.ReadLosses(t.Context(), o, stats)
+		losses, err := statusreport.ReadLosses(t.Context(), o)
 		if err := errors.Join(runErr, statsErr, err); err != nil || stats.Ready != want || len(losses) > 0 {
 			t.Fatalf("from %v: got %d messages and the losses %v (%v), want %d and none", streams, stats.Ready, losses, err, want)
 		}

@@ -89,7 +89,7 @@ func (d *database) hasAll() bool {
 func (d *database) awaitAll(when string) { d.t.await("all events "+when, d.hasAll) }
 
 func (d *database) notices() []statusreport.Loss {
-	notices, err := statusreport.ReadLosses(d.t.Ctx, d.outbox, d.stats())
+	notices, err := statusreport.ReadLosses(d.t.Ctx, d.outbox)
 	d.t.Must(err, "read the notices")
 	return notices
 }

@@ -101,7 +101,8 @@ func (q *queue) loss(s state, since time.Time) receive.Loss {
 	}
 	return receive.Loss{
 		ID: fmt.Sprint("created ", s.created.Unix()), Topic: q.Queue, Since: since, MayLast: true,
-		Reason: "the queue was deleted with its messages, and created anew at " + s.created.UTC().Format(time.RFC3339) + ": check that its subscriptions and its access policy are back",
+		Reason: "the queue was deleted with its messages, and created anew at " + s.created.UTC().Format(time.RFC3339),
+		Remedy: "check that the queue's subscriptions and its access policy are back",
 	}
 }
 

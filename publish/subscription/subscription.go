@@ -31,6 +31,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/handling/position"
 	"github.com/outbox-suite/outbox/internal/helpers/passthrough"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/receive"
@@ -114,7 +115,7 @@ func (s *Source) StartingAt(t time.Time) receive.Source {
 }
 
 // String names the topics. It leaves out the database, which changes in a move.
-func (s *Source) String() string { return "subscription to " + strings.Join(s.cfg.Topics, ", ") }
+func (s *Source) String() string { return position.SubscriptionTo + strings.Join(s.cfg.Topics, ", ") }
 
 // NewPublisher returns the publisher for a relay without a broker. It accepts each message, which the relay then keeps for the
 // subscribers. The relay refuses to run until those are enabled.

@@ -12,6 +12,12 @@ import (
 // Subscription is the Broker of a subscription's positions. Their Incarnation is the ID of the producer's log.
 const Subscription = "outbox"
 
+// SubscriptionTo begins the description of a source that is a subscription. Reports store it, so it must never change.
+const SubscriptionTo = "subscription to "
+
+// IsSubscription reports whether a source's description is that of a subscription.
+func IsSubscription(source string) bool { return strings.HasPrefix(source, SubscriptionTo) }
+
 // SubscribedForm begins the offset of such a position. It has the pos and the time of a row, and the log's generation.
 const SubscribedForm = "%d at %d in %d"
 

@@ -139,7 +139,7 @@ func (p *Progress) Err() error {
 	case p.since.IsZero() || stood < p.still:
 		return nil
 	case p.away:
-		return fmt.Errorf("messages have waited %v for an unavailable broker or handler: restore it, or this relay's route to it; the log has its error", stood)
+		return fmt.Errorf("messages have waited %v for an unavailable destination or handler: restore it, or the route to it; the log has its error", stood)
 	default:
 		return fmt.Errorf("ready messages have not moved for %v: see the log, and in `outbox status` who holds the lanes; restart that relay", stood)
 	}

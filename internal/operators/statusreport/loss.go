@@ -13,7 +13,6 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/handling/lookout"
-	"github.com/outbox-suite/outbox/internal/operators/shell"
 )
 
 // A Loss is a receiver's notice about lost messages. It stays until an operator discards it.
@@ -40,22 +39,25 @@ type LossFacts struct {
 	Outgoing bool `json:"outgoing,omitempty"`
 	// BeforeStart reports whether the messages are older than the place where the consumer has begun.
 	BeforeStart bool `json:"before_start,omitempty"`
+	// Purged says that the producers no longer have the missing messages, so no catch-up helps. PartlyPurged says that of some.
+	Purged       bool `json:"purged,omitempty"`
+	PartlyPurged bool `json:"partly_purged,omitempty"`
+	// Remedy ends the cause, and is the first step. The reason has it too, for readers that know only that.
+	Remedy string `json:"remedy,omitempty"`
 }
 
 // Covers reports whether the recovery from f's loss is one from the other loss too.
 func (f LossFacts) Covers(other LossFacts) bool {
 	inSpan := !f.Since.IsZero() && !f.Since.After(other.Since) && (f.MaybeEarlier || !other.MaybeEarlier)
-	return inSpan && f.ProducersTopic == other.ProducersTopic && f.Outgoing == other.Outgoing
+	sameSteps := f.Purged == other.Purged && f.PartlyPurged == other.PartlyPurged && f.Remedy == other.Remedy
+	return inSpan && sameSteps && f.ProducersTopic == other.ProducersTopic && f.Outgoing == other.Outgoing
 }
 
 // MostLosses is the most losses that are listed.
 const MostLosses = 20
 
-// ReadLosses returns the oldest losses of a consumer's outbox. It reads nothing if the counts show no scheduled message.
-func ReadLosses(ctx context.Context, o *outbox.Outbox, counts outbox.Stats) ([]Loss, error) {
-	if counts.Scheduled == 0 {
-		return nil, nil
-	}
+// ReadLosses returns the oldest losses of a consumer's outbox. Each is a scheduled message.
+func ReadLosses(ctx context.Context, o *outbox.Outbox) ([]Loss, error) {
 	notices, err := lookout.Losses(ctx, o, o.DB(), MostLosses)
 	losses := make([]Loss, len(notices))
 	for i := range notices {
@@ -73,6 +75,7 @@ func LossOf(notice *outbox.Parked) Loss {
 	if l.Since.IsZero() {
 		l.dropReplay()
 	}
+	l.Purged = l.Purged || strings.Contains(l.Reason, oldPurge)
 	return l
 }
 
@@ -82,6 +85,9 @@ func LossReason(headers map[string]string) string {
 	l.dropReplay()
 	return l.Reason
 }
+
+// oldPurge is in the reason of a notice that a subscriber has stored without [LossFacts.Purged].
+const oldPurge = "no catch-up brings those back"
 
 // oldAdvice matches the end of a reason as releases up to 0.8.0 stored it. A replay sets keys back, and reaches every consumer.
 var oldAdvice = regexp.MustCompile(`(?:^|[.;] )[^.;]*?outbox replay(?: --since (\d[\d:T-]+Z))?.*`)
@@ -123,63 +129,3 @@ func (l Loss) Span() string {
 	}
 	return from + until
 }
-
-// Recovery holds the steps after a loss, in their order.
-type Recovery struct{ CatchUp, Verify, Acknowledge shell.Command }
-
-// Recovery returns the steps for the consumer at place.
-func (l Loss) Recovery(place shell.Place) Recovery {
-	flags, blanks, consumer := "--from PRODUCER", []string{"PRODUCER"}, place
-	fill := func(flag, value, blank string) {
-		if value == "" {
-			value, blanks = blank, append(blanks, blank)
-		}
-		flags += " " + flag + " " + value
-	}
-	if l.Outgoing {
-		consumer = shell.Place{}
-		fill("--to", "", "CONSUMER")
-	}
-	var topic, since string
-	if l.ProducersTopic != "" {
-		topic = shell.Quote(l.ProducersTopic)
-	}
-	if !l.Since.IsZero() {
-		since = l.Since.UTC().Format(time.RFC3339Nano) // a rounded time could be from before the consumer had joined
-	}
-	fill("--topic", topic, "TOPIC")
-	fill("--since", since, "TIME")
-	return Recovery{
-		CatchUp:     consumer.Command("catch-up", flags, blanks...),
-		Verify:      consumer.Command("verify", flags, blanks...),
-		Acknowledge: place.After("discard --id " + l.ID.String()),
-	}
-}
-
-// Advice says how the consumer at place recovers.
-func (l Loss) Advice(place shell.Place) string {
-	steps := l.Recovery(place)
-	earlier := ""
-	if l.MaybeEarlier {
-		earlier = " Give an earlier time if older messages may be missing."
-	}
-	return fmt.Sprintf("To get those that the producers still keep, run %s for each producer, with its own names for the topics.%s Check the result with %s. Only then acknowledge the loss with %s",
-		steps.CatchUp, earlier, steps.Verify, steps.Acknowledge)
-}
-
-// Text describes the loss. A command in its reason is not for the consumer, so it must not get the consumer's flags.
-func (l Loss) Text() string {
-	text := fmt.Sprintf("messages of %q %s are missing, or may be", l.Topic, l.Span())
-	if l.Reason == "" {
-		return text
-	}
-	return text + ": " + shell.Mention(l.Reason)
-}
-
-// Brief is like [Loss.Finding] with only the first step, for a list of outboxes.
-func (l Loss) Brief(place shell.Place) string {
-	return fmt.Sprintf("%s. Begin with %s", l.Text(), l.Recovery(place).CatchUp)
-}
-
-// Finding describes the loss, and how the consumer at place recovers.
-func (l Loss) Finding(place shell.Place) string { return l.Text() + ". " + l.Advice(place) }

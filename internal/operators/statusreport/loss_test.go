@@ -25,14 +25,51 @@ func storedLoss(t *testing.T, payload, reason string) Loss {
 	return LossOf(&notice)
 }
 
-func TestFindingGivesTheSpanAndTheSteps(t *testing.T) {
-	loss := storedLoss(t, `{"messages":2,"since":"2030-01-31T15:04:05.25Z","producers_topic":"my orders"}`, "trimmed")
-	const flags = " --prefix billing --from PRODUCER --topic 'my orders' --since 2030-01-31T15:04:05.25Z (fill in PRODUCER)"
-	want := `messages of "orders" from 2030-01-31T15:04:05Z to 2030-02-01T00:00:00Z are missing, or may be: trimmed. ` +
-		"To get those that the producers still keep, run outbox catch-up" + flags + " for each producer, with its own names for the topics. Check the result with outbox verify" + flags +
-		". Only then acknowledge the loss with `outbox discard --id " + loss.ID.String() + " --prefix billing`"
-	if got := loss.Finding(billing); got != want || billing.Address(got) != want {
-		t.Errorf("got  %s\nwant %s", got, want)
+func TestNoticeHasOnlyTheStepsThatApply(t *testing.T) {
+	const (
+		since   = `"since":"2030-01-31T15:04:05.25Z","producers_topic":"my orders"`
+		flags   = " --prefix billing --from PRODUCER --topic 'my orders' --since 2030-01-31T15:04:05.25Z (fill in PRODUCER)"
+		catchUp = "catch up with each producer: outbox catch-up" + flags
+		verify  = "check the result: outbox verify" + flags
+		others  = "backfill from its data (docs/switch/backfill.md), or rebuild the consumer (docs/consume/rebuilding.md)"
+		purged  = "the producer no longer has them, so " + others
+		discard = "then acknowledge the loss: `outbox discard --id 00000000-0000-0000-0000-000000000000 --prefix billing`"
+	)
+	for name, c := range map[string]struct {
+		facts, reason string
+		want          []string
+	}{
+		"kept":   {"", "trimmed", []string{"cause: trimmed", "1. " + catchUp, "2. " + verify, "3. " + discard}},
+		"purged": {`,"purged":true`, "gone", []string{"cause: gone", "1. " + purged, "2. " + discard}},
+		"purged, as 0.9.0 stores it": {
+			"", "gone: no catch-up brings those back",
+			[]string{"cause: gone: no catch-up brings those back", "1. " + purged, "2. " + discard},
+		},
+		"partly purged": {
+			`,"partly_purged":true`, "trimmed. " + AfterMend + "3",
+			[]string{"cause: trimmed", "the receiver has filled in 3", "1. " + catchUp, "2. for those that the producer has purged, " + others, "3. " + discard},
+		},
+		"the cause goes on": {
+			`,"remedy":"stop the other"`, "shared: stop the other",
+			[]string{"cause: shared", "1. end the cause: stop the other", "2. " + catchUp, "3. " + verify, "4. " + discard},
+		},
+	} {
+		loss := storedLoss(t, "{"+since+c.facts+"}", c.reason)
+		want := `messages of "orders" from 2030-01-31T15:04:05Z to 2030-02-01T00:00:00Z are missing, or may be` + "\n" + strings.Join(c.want, "\n")
+		if got := strings.Join(loss.Lines(billing), "\n"); got != want || billing.Address(got) != want {
+			t.Errorf("%s: got\n%s\nwant\n%s", name, got, want)
+		}
+	}
+}
+
+func TestLossCoversOnlyOneWithItsSteps(t *testing.T) {
+	at := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	for other, want := range map[LossFacts]bool{
+		{Since: at}: true, {Since: at, Purged: true}: false, {Since: at, PartlyPurged: true}: false, {Since: at, Remedy: "stop it"}: false,
+	} {
+		if got := (LossFacts{Since: at}).Covers(other); got != want {
+			t.Errorf("%+v is covered: %t, want %t", other, got, want)
+		}
 	}
 }
 

@@ -11,6 +11,7 @@
 //	turn.go                  retries that have not failed
 //	unknown.go               controls that match no message
 //	consumer.go, loss.go     a consumer's receivers, and their losses
+//	notice.go                the words for a loss, and its steps
 //	subscribers.go           the lag of a producer's subscribers, and their risks
 //	outcome.go, receipts.go  what became of a consumer's message
 //	words.go                 a consumer's words for relays and publishing

@@ -52,7 +52,7 @@ func (a *arrival) learn(sources []reception.Source) {
 	pulled := slices.DeleteFunc(slices.Clone(sources), func(s reception.Source) bool { return s.Pushed })
 	if len(pulled) == 0 {
 		if a.all = a.pushes(len(sources) > 0); !a.all {
-			a.doubt = lacks + "and that a broker may still have, since no receiver reports its count"
+			a.doubt = lacks + "and that its source may still have, since no receiver reports its count"
 		}
 		return
 	}

@@ -17,7 +17,8 @@ import (
 func Shared(topic, what string) receive.Loss {
 	return receive.Loss{
 		ID: hourlyID("shared", what), Topic: topic, Lasting: true,
-		Reason: fmt.Sprintf("another consumer also uses the %s, so each gets only some messages: stop the other one, or give it its own name", what),
+		Reason: fmt.Sprintf("another consumer also uses the %s, so each gets only some messages", what),
+		Remedy: "stop the other consumer, or give it its own name",
 	}
 }
 

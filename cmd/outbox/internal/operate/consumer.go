@@ -23,12 +23,14 @@ type consumerReport struct {
 	Receivers   []receiverReport `json:"receivers"`
 }
 
-// lossReport is a loss with the commands that recover from it.
+// lossReport is a loss with the steps that recover from it. It always has the three commands, so that a script
+// which runs them stops at the catch-up's exit code, and does not acknowledge what is purged.
 type lossReport struct {
 	statusreport.Loss
-	CatchUp     string `json:"catch_up"`
-	Verify      string `json:"verify"`
-	Acknowledge string `json:"acknowledge"`
+	Steps       []string `json:"steps"`
+	CatchUp     string   `json:"catch_up"`
+	Verify      string   `json:"verify"`
+	Acknowledge string   `json:"acknowledge"`
 }
 
 type receiverReport struct {
@@ -50,8 +52,8 @@ func consumerJSON(c statusreport.Consumer, place shell.Place) *consumerReport {
 	}
 	report := &consumerReport{Name: c.Name, Stored: c.Stored, Duplicates: c.Duplicates, Undecodable: c.Undecodable, Stalled: c.Stall, AtLimit: c.AtLimit}
 	for _, loss := range c.Losses {
-		steps := loss.Recovery(place)
-		report.Losses = append(report.Losses, lossReport{loss, steps.CatchUp.Line, steps.Verify.Line, steps.Acknowledge.Line})
+		run := loss.Recovery(place)
+		report.Losses = append(report.Losses, lossReport{loss, loss.Steps(place), run.CatchUp.Line, run.Verify.Line, run.Acknowledge.Line})
 	}
 	if c.Waiting >= 0 {
 		report.InBroker = &c.Waiting
@@ -76,9 +78,9 @@ func consumerRows(c statusreport.Consumer, s counted, place shell.Place) [][]str
 		lag += ", the next attempt is up to " + cli.Age(s.OldestReady) + " overdue"
 	}
 	if c.Waiting >= 0 {
-		lag = fmt.Sprintf("%d in the broker, %s", c.Waiting, lag)
+		lag = fmt.Sprintf("%d %s, %s", c.Waiting, c.WaitsAt(), lag)
 	} else if c.HasSource() {
-		lag = "unknown in the broker, " + lag
+		lag = "unknown " + c.WaitsAt() + ", " + lag
 	}
 	rows := [][]string{
 		{"consumer", cli.Printable(c.Name)},
@@ -104,7 +106,10 @@ func consumerRows(c statusreport.Consumer, s counted, place shell.Place) [][]str
 		rows = append(rows, []string{"STALLED", cli.Escaped(place.Address(c.Stall))})
 	}
 	for _, loss := range c.Losses {
-		rows = append(rows, []string{"LOST", cli.Escaped(loss.Finding(place))})
+		label := "LOST"
+		for _, line := range loss.Lines(place) {
+			rows, label = append(rows, []string{label, cli.Escaped(line)}), ""
+		}
 	}
 	return rows
 }

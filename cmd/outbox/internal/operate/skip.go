@@ -26,7 +26,7 @@ running. The command then changes only the positions that wait. See also reread.
 	Examples: `
   outbox skip --prefix billing --topic orders --reason 'load test, ticket 412'`,
 	FlagGroups: []cli.FlagGroup{{Title: "Skip flags", Names: "topic all dry-run"}},
-	Setup:      decision((*outbox.Operator).Skip, "the receivers go on where the group is; start them if they are stopped"),
+	Setup:      decision((*outbox.Operator).Skip, "the receivers go on as RESUMES AT says; start them if they are stopped"),
 }
 
 // Reread is the command outbox reread.
@@ -79,7 +79,7 @@ func decision(decide func(*outbox.Operator, context.Context, string) (int, error
 				}
 				tellOthersIf(ctx, p, o, n == 0)
 				if n == 0 {
-					return scope.Reply{}, errors.New("no position waits for a decision: to read older messages, move the group back with the broker's tools")
+					return scope.Reply{}, errors.New("no position waits for a decision: to get older messages, run outbox catch-up")
 				}
 				p.Tell("%s\n", done)
 				return positions(ctx, p, o, *topic)
