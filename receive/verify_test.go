@@ -230,6 +230,18 @@ func TestVerifyLooksBehindAHandlersRecord(t *testing.T) {
 		a.handle()
 		a.want(receive.AllHandled, 2, "")
 	})
+	verifyTest(t, "a catch-up's copy makes up for a discard", func(a *audit) {
+		a.p.ship("k")
+		a.fails["k"], a.fails["other"] = true, true
+		a.store(a.p.ship("k", "other")...)
+		a.handle()
+		a.discard("k")
+		a.discard("other")
+		clear(a.fails)
+		a.catchUp(a.p, receive.CatchUpOptions{Again: true})
+		a.handle()
+		a.want(receive.NotHandled, 2, "other:discarded")
+	})
 	verifyTest(t, "it was committed early", func(a *audit) {
 		a.fails["k"] = true
 		a.store(a.p.ship("k")...)

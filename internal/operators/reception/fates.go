@@ -46,6 +46,7 @@ type Fates struct {
 	handlers   []string // the names under which a handler records
 	revisions  bool     // a consumer with only an inbox may record revisions in place of ids
 	unfinished map[[16]byte]Fate
+	repeats    repeats
 }
 
 // OpenFates finds the consumer of a name. Without one, it takes the consumer that has received into the outbox, or else the only one in the inbox.
@@ -213,6 +214,7 @@ func (f *Fates) stored(ctx context.Context, ids []uuid.UUID) (map[uuid.UUID]Fate
 		fates[id] = Purged
 	}
 	copies := make(map[uuid.UUID]uuid.UUID) // of discarded messages, to their originals
+	var discarded []sqlrepair.Row
 	for _, table := range []dialect.Table{dialect.ReadyTable, dialect.ParkedTable, dialect.DoneTable} {
 		if err != nil {
 			return nil, err
@@ -222,7 +224,17 @@ func (f *Fates) stored(ctx context.Context, ids []uuid.UUID) (map[uuid.UUID]Fate
 			if r.Recovered {
 				copies[selection.RecoveryID(r)] = r.ID
 			}
+			if r.Dropped() && r.Key.Valid {
+				discarded = append(discarded, *r)
+			}
 		})
+	}
+	for i := 0; i < len(discarded) && err == nil; i++ {
+		var found []uuid.UUID
+		found, err = f.repeatsOf(ctx, &discarded[i])
+		for _, id := range found {
+			copies[id] = discarded[i].ID
+		}
 	}
 	if err != nil || len(copies) == 0 {
 		return fates, err
