@@ -47,7 +47,8 @@ var actions = []func(*world){
 	(*world).enqueueJob, (*world).reuseID,
 	(*world).startInstance, (*world).stopInstance, (*world).stopConsumer, (*world).deploy, (*world).runTwin,
 	(*world).switchToBroker, (*world).switchBack,
-	(*world).pause, (*world).pace, (*world).expire, (*world).discard, (*world).discardReceived, (*world).replay, (*world).erase, (*world).catchUp, (*world).verifyEarly,
+	(*world).pause, (*world).pace, (*world).expire, (*world).discard, (*world).discardReceived, (*world).erase, (*world).verifyEarly,
+	(*world).catchUp, (*world).replay, (*world).replayDropped, (*world).replayReceived, (*world).handleAgain,
 	(*world).purge, (*world).overrun, (*world).partition, (*world).removeSubscriber,
 	(*world).backUp, (*world).restore, (*world).copyRows, (*world).move,
 }

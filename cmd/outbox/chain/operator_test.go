@@ -81,19 +81,6 @@ func (w *world) discardReceived() {
 	}
 }
 
-// replay publishes messages again. The inbox drops them.
-func (w *world) replay() {
-	p := oneOf(w, w.producers...)
-	// A replay gives a consumer what it lacks, behind newer messages.
-	for _, m := range w.messages {
-		if m.from == p && slices.ContainsFunc(w.consumers, func(c *service) bool { return c.excused[m] != "" || c.mayLose }) {
-			return
-		}
-	}
-	w.log("%s replays", p.name)
-	w.try(&p.place, "replay", "--topic", oneOf(w, topics...), "--since", "20s")
-}
-
 func (w *world) erase() {
 	p := oneOf(w, w.producers...)
 	key := fmt.Sprint(p.name, 1+w.rand.IntN(4))

@@ -1,6 +1,7 @@
 package chain_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -58,6 +59,7 @@ type fault int
 const (
 	none        fault = iota
 	failsOnce         // in a handler
+	damaged           // by the broker, so that a consumer cannot decode it
 	failsAlways       // in a handler, until it is mended
 	refused           // by the broker, until it is mended
 )
@@ -113,7 +115,7 @@ func (w *world) traffic() {
 	var sent []string
 	for range w.rand.IntN(4) {
 		p := oneOf(w, w.producers...)
-		m := &message{from: p, fault: oneOf(w, append(make([]fault, 20), failsOnce, failsOnce, failsAlways, refused)...)}
+		m := &message{from: p, fault: oneOf(w, append(make([]fault, 20), failsOnce, failsOnce, damaged, damaged, failsAlways, refused)...)}
 		m.Topic, m.Type = oneOf(w, topics...), oneOf(w, placed, placed, refunded)
 		if key := w.rand.IntN(5); key > 0 {
 			m.Key = fmt.Sprint(p.name, key)
@@ -208,7 +210,11 @@ func (w *world) publish(p *producer, batch []relay.Message) []error {
 			continue
 		}
 		d := receive.Delivery{Body: slices.Clone(m.Payload), Topic: m.Topic, Key: m.Key, ID: m.ID.String(), UniqueID: true}
-		d.Attributes, errs[i] = cloudevents.Attributes(cloudevents.DefaultSource, m)
+		if fault(payload%10) == damaged {
+			d.Body = bytes.TrimSuffix(cloudevents.Append(nil, cloudevents.DefaultSource, m), []byte("}"))
+		} else {
+			d.Attributes, errs[i] = cloudevents.Attributes(cloudevents.DefaultSource, m)
+		}
 		b.logs[p] = append(b.logs[p], d)
 	}
 	return errs

@@ -68,6 +68,7 @@ func (w *world) rest() {
 	}
 	for _, c := range w.consumers {
 		c.checkEffects()
+		c.checkCopies()
 		for _, i := range c.instances {
 			w.awaitReady("an instance of "+c.database, i.process, i.Ready)
 		}
@@ -105,6 +106,7 @@ func (w *world) answerAlarms() (alarm string) {
 	for _, c := range w.consumers {
 		if code, output := w.try(&c.place, "health", "--max-age", "20s"); code != 0 {
 			alarm = c.database + ": " + output
+			c.mendUndecodable()
 			w.mendDead(&c.place, func(m *message) { c.excused[m] = givenUp })
 			c.recoverLosses()
 			c.skipGaps()
@@ -118,6 +120,9 @@ func (w *world) mendDead(p *place, discarded func(*message)) {
 	dead, err := p.box().Parked(w.t.Context(), outbox.Filter{States: []string{outbox.Dead}}, 0, 100)
 	check(w.t, err)
 	for i := range dead {
+		if dead[i].Type == frozen.UndecodableType {
+			continue
+		}
 		id := uuid.UUID(dead[i].ID)
 		m := w.messages[slices.IndexFunc(w.messages, func(m *message) bool { return m.ID == id })]
 		erased := outbox.IsErased(dead[i].Headers)
@@ -220,6 +225,34 @@ func (c *service) checkEffects() {
 			c.w.broken(2, "%s has handled %v after %v", c.database, m, before)
 		default:
 			last[m.Key] = m
+		}
+	}
+}
+
+// checkCopies checks that each key ends with its newest message, once the consumer has handled all copies. It looks at the
+// type that every release handles.
+func (c *service) checkCopies() {
+	c.w.await("the copies at "+c.database, func() bool {
+		if !c.hasCopies {
+			return true
+		}
+		c.w.answerAlarms()
+		s, err := c.box().Stats(c.w.t.Context())
+		check(c.w.t, err)
+		return s.Ready+s.Retry+s.Held+s.Shelved == 0
+	})
+	newest, last := make(map[string]int), make(map[string]int)
+	for _, n := range c.effects() {
+		if m := c.w.messages[max(n, ^n)]; m.Key != "" && m.Type == placed && m.unordered == "" {
+			last[m.Key] = m.number
+			if n >= 0 {
+				newest[m.Key] = max(newest[m.Key], n)
+			}
+		}
+	}
+	for key, n := range newest {
+		if last[key] < n {
+			c.w.broken(2, "%s ends with a copy of %v, although it has handled %v", c.database, c.w.messages[last[key]], c.w.messages[n])
 		}
 	}
 }

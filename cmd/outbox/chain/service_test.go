@@ -33,6 +33,7 @@ type service struct {
 	// purged is set once it may lack rows of handled messages, and removed once a producer has stopped waiting for it.
 	purged, removed bool
 	hasSwitched     bool
+	hasCopies       bool
 	failed          sync.Map
 }
 
@@ -77,7 +78,7 @@ func (c *service) createEffects(handled []*message) {
 	}
 }
 
-// effect returns the statement that records a message's effect.
+// effect returns the statement that records a message's effect. A copy's number is the complement of its original's.
 func (w *world) effect(number int) string {
 	return fmt.Sprintf("INSERT INTO effects VALUES (%d, %d)", number, w.effects.Add(1))
 }
@@ -106,6 +107,10 @@ func (c *service) open(from *producer) *instance {
 
 func (c *service) handle(ctx context.Context, tx *sql.Tx, payload int) error {
 	number := payload / 10
+	if consumer.Message(ctx).Headers["replayof"] != "" {
+		_, err := tx.ExecContext(ctx, c.w.effect(^number))
+		return err
+	}
 	_, failed := c.failed.LoadOrStore(number, true)
 	switch _, mended := c.w.mended.Load(number); {
 	case fault(payload%10) == failsOnce && !failed:
@@ -117,15 +122,22 @@ func (c *service) handle(ctx context.Context, tx *sql.Tx, payload int) error {
 	return err
 }
 
-// handled returns the messages whose effects the database has, in their order.
-func (c *service) handled() (list []*message) {
+// effects returns the numbers of the effects that the database has, in their order.
+func (c *service) effects() []int {
 	tx, err := c.box().DB().BeginTx(c.w.t.Context(), &sql.TxOptions{ReadOnly: true})
 	check(c.w.t, err)
 	numbers, err := sqlstore.Query(c.w.t.Context(), tx, sqlstore.One[int], "SELECT message FROM effects ORDER BY place")
 	check(c.w.t, err)
 	check(c.w.t, tx.Rollback())
-	for _, n := range numbers {
-		list = append(list, c.w.messages[n])
+	return numbers
+}
+
+// handled returns the messages of those effects, without copies.
+func (c *service) handled() (list []*message) {
+	for _, n := range c.effects() {
+		if n >= 0 {
+			list = append(list, c.w.messages[n])
+		}
 	}
 	return list
 }
