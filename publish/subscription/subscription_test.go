@@ -20,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/operators/control"
 	"github.com/outbox-suite/outbox/internal/operators/donelog"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/move"
 	"github.com/outbox-suite/outbox/publish/subscription"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -518,11 +519,26 @@ func TestSlowInstanceReportsNoLoss(t *testing.T) {
 }
 
 func TestLateFirstSubscriberReportsALoss(t *testing.T) {
+	t.Run("in place", func(t *testing.T) { testLateFirstSubscriber(t, func(_ *testing.T, p producer) producer { return p }) })
+	t.Run("after a move", func(t *testing.T) {
+		testLateFirstSubscriber(t, func(t *testing.T, p producer) producer {
+			t.Helper()
+			target := newProducer(t)
+			_, err := move.Run(t.Context(), p.Outbox, target.Outbox, move.Config{})
+			check(t, err)
+			return target
+		})
+	})
+}
+
+func testLateFirstSubscriber(t *testing.T, then func(*testing.T, producer) producer) {
+	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
 		p, s := enabled(t), &subscriber{Keeper: lasting{new(position.Memory)}}
 		p.publish("k", "1")
 		<-time.After(outbox.DefaultMaxLag + time.Hour)
 		p.purgeAll()
+		p = then(t, p)
 		p.publish("k", "2")
 		p.restart(s)
 		if !slices.Equal(s.bodies, []string{"2"}) || len(s.losses) != 1 || !s.losses[0].BeforeStart {

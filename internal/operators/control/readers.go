@@ -78,7 +78,12 @@ func (l Log) Awaited(ctx context.Context, e *engine.Engine, db dialect.DB) ([]Pr
 	if err != nil || !s.first.awaited() {
 		return nil, err
 	}
-	return []Progress{{Log: l.ID, Generation: l.Generation, Place: s.first.Cuts[l.Generation], partial: true}}, nil
+	p := Progress{Log: l.ID, Generation: l.Generation, Place: s.first.Cuts[l.Generation], partial: true}
+	cuts, err := ReadCuts(ctx, e, db)
+	for generation, cut := range cuts { // the purge may have come before a move
+		p.Overrun = p.Overrun || cut.Pos > s.first.Cuts[generation].Pos
+	}
+	return []Progress{p}, err
 }
 
 // AwaitFirst begins the wait for the first subscriber if a relay has no other broker, and otherwise ends it.

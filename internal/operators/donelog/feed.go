@@ -84,12 +84,27 @@ func (f *Feed) From(since time.Time) int64 { return f.log.From(since) }
 
 // Cut returns the last row that a purge may have deleted.
 func (f *Feed) Cut(ctx context.Context) (Place, error) {
-	var cuts control.Cuts
+	cuts, err := f.cuts(ctx)
+	return cuts[f.Generation], err
+}
+
+// LatestCut is like [Feed.Cut], but the row may be from before a move. Its pos then names none of the present rows.
+func (f *Feed) LatestCut(ctx context.Context) (latest Place, _ error) {
+	cuts, err := f.cuts(ctx)
+	for _, cut := range cuts {
+		if cut.At >= latest.At {
+			latest = cut
+		}
+	}
+	return latest, err
+}
+
+func (f *Feed) cuts(ctx context.Context) (cuts control.Cuts, _ error) {
 	err := f.log.read(ctx, func(ctx context.Context) (err error) {
 		cuts, err = control.ReadCuts(ctx, f.log.engine, f.log.db)
 		return err
 	})
-	return cuts[f.Generation], err
+	return cuts, err
 }
 
 // Seek returns the position before the first row that was settled at or after a time. It is never below the cut.
