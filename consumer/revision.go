@@ -138,7 +138,7 @@ func (t *transaction) resolvePast(ctx context.Context) error {
 		t.ids, t.flags = nil, nil // it has no record, so its receipt must stay
 		return nil
 	}
-	return Permanent(fmt.Errorf("its key is past revision %d, but this message was not handled: if its producer was restored, follow docs/operate/backups.md#restoring and requeue it; otherwise check that only one producer uses the key and that nobody has purged the inbox early, and discard the message", m.Revision))
+	return Permanent(fmt.Errorf("its key is past revision %d, but this message was not handled: if its producer was restored, follow docs/operate/restoring.md#revisions-after-a-producers-restore; otherwise check that only one producer uses the key and that nobody has purged the inbox early, and discard the message", m.Revision))
 }
 
 // isPurged reports whether the relay purges the inbox's records that are as old as m.

@@ -209,6 +209,7 @@ func readRunbook(t *testing.T) *runbook {
 	platform.NeedsUnix(t, "the runbook is a shell script")
 	need.Program(t, "jq")
 	text := cmdtest.ReadFile(t, "../../docs/operate/incident.md")
+	text = regexp.MustCompile(`(?s)## Check for expired.*?\n## `).ReplaceAllString(text, "") // test/incidents follows that section
 	return &runbook{blocks: regexp.MustCompile(`(?m)(^    .+\n)+`).FindAllString(text, -1), dir: t.TempDir()}
 }
 

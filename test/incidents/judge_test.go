@@ -120,9 +120,9 @@ func (s *site) judge() {
 		c.awaitHandled()
 		c.from.awaitCalm()
 		c.awaitCalm()
+		c.checkVerify() // first, because it waits for repeats that are on their way
 		c.checkEffects()
 		c.checkTable()
-		c.checkVerify()
 	}
 	if n := s.warehouse.failures.Load(); n > 0 {
 		s.t.Errorf("the warehouse's handlers have failed %d times", n)

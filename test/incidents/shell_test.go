@@ -21,8 +21,7 @@ import (
 // they must have taken all of its commands. Go is left to internal/testing/manual.
 func cover(t *testing.T, page, heading string) *pagetest.Page {
 	t.Helper()
-	level.Long(t, "runs a shop through an incident")
-	p := pagetest.Section(t, "../../docs/"+page, heading)
+	p := section(t, page, heading)
 	t.Cleanup(func() {
 		someSubtests := strings.Contains(flag.Lookup("test.run").Value.String()+flag.Lookup("test.skip").Value.String(), "/")
 		if t.Failed() || t.Skipped() || someSubtests {
@@ -35,6 +34,13 @@ func cover(t *testing.T, page, heading string) *pagetest.Page {
 		}
 	})
 	return p
+}
+
+// section is like cover for a section that another test covers.
+func section(t *testing.T, page, heading string) *pagetest.Page {
+	t.Helper()
+	level.Long(t, "runs a shop through an incident")
+	return pagetest.Section(t, "../../docs/"+page, heading)
 }
 
 // connect points $OUTBOX_DSN at a database, as the operator.

@@ -59,13 +59,16 @@ func execute(statement string) handler {
 // handleInvoices adds billing's handlers.
 func (s *site) handleInvoices(i *instance) {
 	copyOrders("invoices")(i)
-	consumer.Handle(i.Consumer, orderPlaced, func(ctx context.Context, tx *sql.Tx, o order) (err error) {
-		cause := consumer.Message(ctx)
-		if s.randomIDs {
-			_, err = invoiceCreated.Enqueue(ctx, i.box, tx, cause.Key, o)
-		} else {
-			_, err = invoiceCreated.EnqueueWithID(ctx, i.box, tx, cause.FollowUpID("billing", "invoice"), cause.Key, o)
-		}
-		return err
-	})
+	consumer.Handle(i.Consumer, orderPlaced, i.announceInvoice)
+}
+
+// announceInvoice enqueues billing's follow-up event.
+func (i *instance) announceInvoice(ctx context.Context, tx *sql.Tx, o order) (err error) {
+	cause := consumer.Message(ctx)
+	if i.service.s.randomIDs {
+		_, err = invoiceCreated.Enqueue(ctx, i.box, tx, cause.Key, o)
+	} else {
+		_, err = invoiceCreated.EnqueueWithID(ctx, i.box, tx, cause.FollowUpID("billing", "invoice"), cause.Key, o)
+	}
+	return err
 }

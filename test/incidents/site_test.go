@@ -42,6 +42,7 @@ type site struct {
 	billing, ledger, warehouse *service
 	services                   []*service // those that the judge asks
 	redis                      string     // the server's address, once startRedis has run
+	exchange                   *exchange
 
 	server, id, password string
 	superuser            *sql.DB // creates users and databases, and nothing else
@@ -56,7 +57,7 @@ func newSite(t *testing.T, o options) *site {
 	level.Long(t, "runs a shop through an incident")
 	t.Parallel()
 	s := &site{
-		options: o, t: t, dir: t.TempDir(), users: make(map[string]bool),
+		options: o, t: t, dir: t.TempDir(), users: make(map[string]bool), exchange: newExchange("billing", "warehouse"),
 		server: optin.Servers(t, "postgres")[0].DSN, id: "site_" + strings.ToLower(rand.Text()[:8]), password: rand.Text(),
 	}
 	must(t, build())

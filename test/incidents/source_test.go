@@ -23,12 +23,16 @@ type source int
 const (
 	fromSubscription source = iota
 	fromRedis               // each topic has a stream of its name
+	fromQueue               // billing and the warehouse each have one
 )
 
 // publisher returns the publisher for the sender's relay.
 func (o *sender) publisher(p *program) relay.Publisher {
 	if o.source == fromSubscription {
 		return subscription.NewPublisher()
+	}
+	if o.source == fromQueue {
+		return o.s.exchange
 	}
 	publisher, err := redis.Connect(&goredis.Options{Addr: o.s.startRedis()}, redis.Config{})
 	must(o.s.t, err)
@@ -43,6 +47,9 @@ func (c *service) openSource(p *program) receive.Source {
 		source, err := redis.NewSource(&goredis.Options{Addr: c.s.startRedis()}, redis.SourceConfig{Streams: c.topics})
 		must(t, err)
 		return source
+	}
+	if c.source == fromQueue {
+		return c.s.exchange
 	}
 	box, err := outbox.New(p.open(c.from.db, c.name), postgres.New(), outbox.Config{Logger: p.logger()})
 	must(t, err)

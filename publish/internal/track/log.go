@@ -15,8 +15,8 @@ func (t *Tracker) Log() *slog.Logger {
 
 // LogExistingGroup logs that a new consumer starts where it has found its group. The command deletes that group.
 func (t *Tracker) LogExistingGroup(ctx context.Context, command string, args ...any) {
-	remedy := "to start over, stop the consumer, run `" + command + "`, and empty the consumer's tables as docs/consume/failover.md#starting-over says; " +
-		"if another consumer uses the group, give this one another name instead"
+	remedy := "to get the earlier messages, give the consumer another name, as docs/consume/rebuilding.md says; " +
+		"once no consumer uses the group, delete it with `" + command + "`"
 	t.Log().With(args...).WarnContext(ctx, "this new consumer's group already exists: it starts where the group is, whatever its start setting, and gets no earlier message",
 		"remedy", remedy)
 }
