@@ -15,10 +15,10 @@ import (
 	"github.com/outbox-suite/outbox/test/internal/pagetest"
 )
 
-// orderStated has an order's current state, and orderRemoved says that it does not exist.
+// orderStated has an order's current state, and orderUndone says that it does not exist.
 var (
-	orderStated  = outbox.Event[order]{Topic: "orders", Type: "order.stated"}
-	orderRemoved = outbox.Event[order]{Topic: "orders", Type: "order.removed"}
+	orderStated = outbox.Event[order]{Topic: "orders", Type: "order.stated"}
+	orderUndone = outbox.Event[order]{Topic: "orders", Type: "order.undone"}
 )
 
 // acceptCorrections adds the handlers for those events.
@@ -28,7 +28,7 @@ func acceptCorrections(s *site) {
 		c.handlers = func(i *instance) {
 			usual(i)
 			i.handle(orderStated, execute("UPDATE "+c.table+" SET cents = $2 WHERE id = $1"))
-			i.handle(orderRemoved, execute("DELETE FROM "+c.table+" WHERE id = $1 AND $2::bigint = 0"))
+			i.handle(orderUndone, execute("DELETE FROM "+c.table+" WHERE id = $1 AND $2::bigint = 0"))
 		}
 	}
 }
@@ -92,7 +92,7 @@ func (s *site) startAndCorrect(keys []string) {
 	existing := column[string](s.orders.db, "SELECT id FROM orders")
 	for _, key := range keys {
 		if !slices.Contains(existing, key) {
-			s.orders.send(orderRemoved, func(_ context.Context, _ *sql.Tx, o *order) error { o.ID = key; return nil })
+			s.orders.send(orderUndone, func(_ context.Context, _ *sql.Tx, o *order) error { o.ID = key; return nil })
 			continue
 		}
 		s.orders.send(orderStated, func(ctx context.Context, tx *sql.Tx, o *order) error {
