@@ -84,10 +84,10 @@ type Order struct {
 	// a key in which another failed or paused message stays.
 	Released int
 	// OvertakenKeys counts the keys that have gone on: a message of the undo or replay would follow a newer one.
-	// An undo counts among all matches, also those that it leaves out for this reason or for its limit.
+	// An action that leaves out such messages counts among all matches, also those beyond its limit.
 	OvertakenKeys int
 	// Incomplete reports whether the count may be too low, as when relays keep no published messages.
-	// A discard or a replay also stops counting at 100,000 keys, 200,000 ready messages or 1,000,000 done ones.
+	// A discard, or a replay that leaves nothing out, also stops counting at 100,000 keys, 200,000 ready messages or 1,000,000 done ones.
 	// A replay of published messages by id stops at 200 ready or done ones for each message.
 	Incomplete bool
 }

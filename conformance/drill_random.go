@@ -111,7 +111,7 @@ func (d *drill) randomUndo() repair {
 // randomCopy returns a replay with new ids. It is small, so that the outbox does not keep doubling.
 func (d *drill) randomCopy() repair {
 	for {
-		r := d.replayOf(d.randomFilter(oneOf(d, outbox.Discarded, outbox.Published)), d.randomLimit(), true)
+		r := d.replayOf(d.randomFilter(oneOf(d, outbox.Discarded, outbox.Published)), outbox.ReplayOptions{Limit: d.randomLimit(), NewIDs: true})
 		if len(r.matches) <= 20 {
 			return r
 		}
@@ -119,5 +119,5 @@ func (d *drill) randomCopy() repair {
 }
 
 func (d *drill) randomReplay(state string) repair {
-	return d.replayOf(d.randomFilter(state), d.randomLimit(), false)
+	return d.replayOf(d.randomFilter(state), outbox.ReplayOptions{Limit: d.randomLimit(), Reorder: d.oneIn(3)})
 }

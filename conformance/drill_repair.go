@@ -106,17 +106,21 @@ func (d *drill) undoOf(f outbox.Filter, limit int, reorder bool) repair {
 
 func byDelay(a, b *item) int { return cmp.Compare(a.Delay, b.Delay) }
 
-// replayOf returns a replay of the messages in f's only state.
-func (d *drill) replayOf(f outbox.Filter, limit int, newIDs bool) repair {
+// replayOf returns a replay of the messages in f's only state. Unless opts may reorder, it spares the discarded ones whose key has gone on.
+func (d *drill) replayOf(f outbox.Filter, opts outbox.ReplayOptions) repair {
+	newIDs := opts.NewIDs
+	with := func(limit int, dry bool) outbox.ReplayOptions {
+		return outbox.ReplayOptions{Limit: limit, NewIDs: newIDs, Reorder: newIDs || opts.Reorder, DryRun: dry}
+	}
 	run := func(dry bool) func(context.Context, outbox.Filter, int) (int, error) {
 		return func(ctx context.Context, f outbox.Filter, limit int) (int, error) {
-			return d.operator.ReplayWith(ctx, f, outbox.ReplayOptions{Limit: limit, NewIDs: newIDs, Reorder: newIDs, DryRun: dry})
+			return d.operator.ReplayWith(ctx, f, with(limit, dry))
 		}
 	}
 	r := repair{
 		name: "replay", filter: f, dryRun: run(true), act: run(false), still: unchanged, change: d.model.replay,
 		choose: func(ctx context.Context, f outbox.Filter, limit int) (*outbox.Selection, error) {
-			return d.operator.SelectReplay(ctx, f, outbox.ReplayOptions{Limit: limit, NewIDs: newIDs, Reorder: newIDs})
+			return d.operator.SelectReplay(ctx, f, with(limit, false))
 		},
 	}
 	state := f.States[0]
@@ -128,7 +132,7 @@ func (d *drill) replayOf(f outbox.Filter, limit int, newIDs bool) repair {
 		slices.SortStableFunc(r.matches, byDelay)
 	}
 	if f.Key != "" { // only a key's messages have an order
-		r.limit = limit
+		r.limit = opts.Limit
 	}
 	switch {
 	case newIDs && state == outbox.Published:
@@ -137,9 +141,13 @@ func (d *drill) replayOf(f outbox.Filter, limit int, newIDs bool) repair {
 		r.still = func(_, _ *item) bool { return true }
 	case newIDs:
 		r.name, r.change = "replay --new-ids", d.model.recoverAsCopy
+	case state != outbox.Published && opts.Reorder:
+		r.name, r.change, r.checkOrder = "replay --reorder", d.model.undo, d.checkOvertaken
 	case state != outbox.Published:
-		r.change = d.model.undo
-		r.checkOrder = d.checkOvertaken
+		all := r.matches
+		r.matches, r.change = slices.DeleteFunc(slices.Clone(all), d.model.overtaken), d.model.undo
+		r.still = func(now, then *item) bool { return unchanged(now, then) && !d.model.overtaken(now) }
+		r.checkOrder = func(got outbox.Order, _ []*item) { d.checkOvertaken(got, all) }
 	}
 	return r
 }

@@ -51,16 +51,16 @@ var largeRepairs = Scenario{
 		d.atOnce(d.discardOf(inStates(outbox.Dead, outbox.Held), 0))
 		d.outcomes = []string{outbox.Published}
 		undo := outbox.Filter{Key: "long", States: []string{outbox.Discarded}}
-		d.atOnce(d.replayOf(undo, 0, false))
-		d.count(d.replayOf(undo, 0, false))
+		d.atOnce(d.replayOf(undo, outbox.ReplayOptions{}))
+		d.count(d.replayOf(undo, outbox.ReplayOptions{}))
 
 		// A copy has what was published, not the edit of a replay that still waits.
 		d.write(t.messages("edited", 1))
 		d.outcomes = []string{outbox.Dead}
 		published := outbox.Filter{Key: "edited", States: []string{outbox.Published}}
-		d.atOnce(d.replayOf(published, 0, false))
+		d.atOnce(d.replayOf(published, outbox.ReplayOptions{}))
 		d.requeueEdited(d.model.find(published, outbox.Dead)[0])
-		d.atOnce(d.replayOf(published, 0, true))
+		d.atOnce(d.replayOf(published, outbox.ReplayOptions{NewIDs: true}))
 	},
 }
 

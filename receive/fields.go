@@ -24,9 +24,9 @@ func (c *Config) chooseBody(d *Delivery) (*Delivery, error) {
 	case d.BodyField != allFields:
 		return d, nil
 	case c.BodyField != "":
-		return nil, fmt.Errorf("it lacks the field %q, which should hold its body: correct --body-field or BodyField, and then requeue it", c.BodyField)
+		return nil, fmt.Errorf("it lacks the field %q, which should hold its body: correct --body-field or BodyField, and restart", c.BodyField)
 	case len(d.Body) == 0:
-		return nil, errors.New("it has a field that is not UTF-8, which JSON cannot hold: name its body's field with --body-field or BodyField, and then requeue it")
+		return nil, errors.New("it has a field that is not UTF-8, which JSON cannot hold: name its body's field with --body-field or BodyField, and restart")
 	}
 	return d, nil
 }

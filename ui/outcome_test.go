@@ -31,7 +31,7 @@ func TestOversizedMessageIsOnlyDiscarded(t *testing.T) {
 		c.sees(text, "act/discard?id=")
 		c.misses(text, "act/requeue?id=", "/edit")
 	}
-	c.sees(c.get("/parked/1"), "have its producer send it again")
+	c.sees(c.get("/parked/1"), "get it again with")
 	if status, _, _ := c.ask(http.MethodGet, "/parked/1/edit", ""); status != http.StatusBadRequest {
 		t.Errorf("the form of an edit has the status %d, want 400", status)
 	}

@@ -40,7 +40,7 @@ func TestCorrectedLetterLeadsToItsMessage(t *testing.T) {
 func TestOversizedMessageIsOnlyDiscarded(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	id := uitest.Oversize(t, boxOf(s)).String()
-	const advice = "discard it, and have its producer send it again"
+	const advice = "discard it, and get it again with outbox catch-up"
 	s.Says(cli.ExitOK, "requeue --id "+id, "0 messages requeued", advice)
 	s.Says(cli.ExitOK, "show "+id, advice)
 	shows(t, s.Run(nil, "edit", "--id", id, "--payload-file", cmdtest.File(t, "{}"), "--reason", "a test").Err, advice)

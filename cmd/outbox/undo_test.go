@@ -20,7 +20,8 @@ func discardedHeads(s *cmdtest.Shell, relayFlags ...string) {
 func TestUndoSparesKeysThatHaveGoneOn(t *testing.T) {
 	onEveryEngine(t, func(t *testing.T, s *cmdtest.Shell) {
 		discardedHeads(s)
-		s.Says(cli.ExitOK, "replay --state discarded --dry-run", "2 messages would be replayed", "gone on in 1 key")
+		s.Says(cli.ExitOK, "replay --state discarded --dry-run", "1 message would be replayed", "gone on in 1 key", "leaves out 1 message")
+		s.Says(cli.ExitOK, "replay --state discarded --reorder --dry-run", "2 messages would be replayed", "gone on in 1 key")
 		hides(t, s.Says(cli.ExitOK, "replay --state discarded --key safe --dry-run"), "gone on")
 		s.Says(cli.ExitOK, "undo --all --dry-run --json", `"overtaken_keys": 1`, `"would_be_recovered": 1`, "--reorder")
 		for _, step := range []struct{ command, sent string }{{"undo --all --limit 1", "3"}, {"undo --all", ""}, {"undo --all --reorder", "1"}} {

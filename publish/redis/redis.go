@@ -88,7 +88,7 @@
 //
 // The field "data" is the body, and the other fields are headers. If a plain entry has no such field,
 // its body is a JSON object of its fields, which must be UTF-8. receive.Config.BodyField names another field.
-// If an entry is undecodable for lack of that setting, name the field and requeue the dead letter. For an entry above
+// If an entry is undecodable for lack of that setting, name the field and restart. For an entry above
 // about 750 KiB, move the group back instead.
 //
 // For each stream, an instance holds up to two batches of about 4 MiB each. If entries

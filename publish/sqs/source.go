@@ -60,8 +60,8 @@ func (c *SourceConfig) check() error {
 // Source receives from an SQS queue. It is a [receive.Source].
 //
 // A plain message that it unwraps gets SNS's topic and id; see SourceConfig.Unwrap. An envelope that it does not
-// unwrap becomes a dead letter, unless receive.Config.Plain is set, and a requeue does not unwrap it. List the topic,
-// discard those dead letters, and have the producer replay them.
+// unwrap becomes a dead letter, unless receive.Config.Plain is set, and decoding it again does not unwrap it. List the topic,
+// discard those dead letters, and catch up with the producer.
 type Source struct {
 	appliesSettings
 	cfg       SourceConfig

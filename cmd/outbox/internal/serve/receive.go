@@ -40,10 +40,11 @@ With a DSN, the consumer subscribes to that outbox, under its own name or the op
 name. The options prefix and schema say where the producer's tables are, and source is
 the CloudEvents source of its messages. The producer may be down at the start.
 
-What cannot be decoded is stored too, and the relay makes it dead. After a requeue, a
-receiver decodes it again. If the broker has lost messages, outbox status shows that
-until you acknowledge it. The inbox table keeps each id for deduplication. It grows
-until the relay's --inbox-retention purges it.
+What cannot be decoded is stored too, and the relay makes it dead. A receiver decodes it
+again when it starts with corrected settings, and after a requeue or an edit.
+If the broker has lost messages, outbox status shows that until you acknowledge it.
+The inbox table keeps each id for deduplication. It grows until the relay's
+--inbox-retention purges it.
 
 With a --producer for each outbox that sends it messages, a receiver mends a loss by
 itself, as outbox catch-up would. It reads them only then, so they may be down at its
