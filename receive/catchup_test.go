@@ -104,6 +104,22 @@ func wantResult(t *testing.T, got, want receive.CatchUpResult) {
 	}
 }
 
+func TestCatchUpReordersOnRequest(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, f := newShipper(t), start(t, receive.Config{})
+		f.store(p.ship("a")...)
+		p.ship("a", "a")
+		f.store(p.ship("a")...)
+		f.drain()
+		wantResult(t, f.catchUp(p, receive.CatchUpOptions{Reorder: true}), receive.CatchUpResult{Published: 4, Filled: 2})
+		f.wantStepsByKey(map[string][]int{"a": {2, 3}})
+		_, err := receive.CatchUp(t.Context(), receive.Producer{}, f.o, receive.CatchUpOptions{Again: true, Reorder: true})
+		if !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), "excludes again") {
+			t.Errorf("with both options, got %v", err)
+		}
+	})
+}
+
 func TestCatchUpLeavesKeysThatHaveGoneOn(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p, f := newShipper(t), start(t, receive.Config{})

@@ -35,6 +35,16 @@ func TestUndoSparesKeysThatHaveGoneOn(t *testing.T) {
 	})
 }
 
+func TestRequeueSparesKeysThatHaveGoneOn(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.OK(`{"topic":"t","type":"outbox.undecodable","data":1,"headers":{"outbox-reason":"damaged","outbox-delivery":"{}","outbox-order":"passed"}}`, "enqueue")
+	s.Deliver()
+	s.Says(cli.ExitOK, "parked --json", "requeue it with --reorder")
+	s.Says(cli.ExitOK, "requeue --type outbox.undecodable", "0 messages requeued", "leaves out 1 undecodable message")
+	s.Says(cli.ExitOK, "requeue --type outbox.undecodable --reorder", "1 message requeued")
+	s.Says(cli.ExitOK, "audit", "--reorder")
+}
+
 func TestDiscardOfAHeldMessageReleasesNothing(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	enqueueData(s, "k", "1", "2", "3")
