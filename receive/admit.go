@@ -53,7 +53,7 @@ func (r *Receiver) admit(in event) []message {
 		err = in.refused
 		delete(m.Headers, frozen.DeliveryHeader) // a requeue must not go around the middleware
 	case len(m.Payload) > c.MaxPayload:
-		err = fmt.Errorf("message %s has %d bytes, the limit is %d: raise the receiver's max payload, discard this, and catch up", m.ID, len(m.Payload), c.MaxPayload)
+		err = fmt.Errorf("message %s has %d bytes, the limit is %d: raise the receiver's max payload, discard this, and catch up with --refused", m.ID, len(m.Payload), c.MaxPayload)
 	case !headersFit(m.Headers):
 		err = fmt.Errorf("message %s has more than %d bytes of headers", m.ID, maxHeaders)
 	default:

@@ -26,6 +26,9 @@ type CatchUpOptions struct {
 	Again bool
 	// Reorder gives those keys only their missing messages instead, after the newer ones. It excludes Again.
 	Reorder bool
+	// Refused also brings the messages that the consumer has found oversized, or that its middleware has refused. Discard
+	// their dead letters first.
+	Refused bool
 	// BeforeFirstRun allows messages from before the consumer's first run. Without it, CatchUp fails and stores nothing if it finds one
 	// that the consumer lacks: that may never have been meant for it. A consumer with a Start needs no such permission.
 	BeforeFirstRun bool
@@ -204,6 +207,9 @@ func catchUpFlags(from *Producer, opts CatchUpOptions) string {
 	if opts.Reorder {
 		flags = append(flags, "--reorder")
 	}
+	if opts.Refused {
+		flags = append(flags, "--refused")
+	}
 	if opts.BeforeFirstRun {
 		flags = append(flags, "--before-first-run")
 	}
@@ -216,6 +222,7 @@ func (c *comparison) run(ctx context.Context, h *hold.Hold) (err error) {
 	if c.consumer, err = reception.Open(ctx, c.r.outbox); err != nil {
 		return c.r.wrap("read the consumer", err)
 	}
+	c.consumer.LacksRefused = c.opts.Refused
 	if c.log, err = donelog.Open(ctx, engine.Of(c.from.Outbox), c.from.Outbox.DB()); err != nil {
 		return c.from.wrap(err)
 	}

@@ -104,6 +104,24 @@ func wantResult(t *testing.T, got, want receive.CatchUpResult) {
 	}
 }
 
+func TestCatchUpBringsRefusedMessagesOnRequest(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, f := newShipper(t), start(t, receive.Config{MaxPayload: 1024})
+		large := p.ship("a", "b")
+		for i := range large {
+			large[i].Body = append(large[i].Body, make([]byte, 2000)...)
+		}
+		f.store(append(large, p.ship("b")...)...)
+		f.drain()
+		_, err := f.o.Discard(t.Context(), outbox.Filter{All: true}, 0)
+		f.must(err)
+		f.wantStepsByKey(map[string][]int{"b": {2}})
+		wantResult(t, f.catchUp(p, receive.CatchUpOptions{}), receive.CatchUpResult{Published: 3})
+		wantResult(t, f.catchUp(p, receive.CatchUpOptions{Refused: true}), receive.CatchUpResult{Published: 3, Filled: 1, LeftKeys: 1, Left: 1})
+		f.wantStepsByKey(map[string][]int{"a": {1}})
+	})
+}
+
 func TestCatchUpReordersOnRequest(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p, f := newShipper(t), start(t, receive.Config{})

@@ -3,6 +3,8 @@ package receive
 import (
 	"context"
 	"database/sql"
+	"fmt"
+	"slices"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -72,6 +74,9 @@ func (c *comparison) fillPart(ctx context.Context, h *hold.Hold, steps []step) e
 		}
 		c.load(&part, steps[:n], rows)
 		steps = steps[n:]
+	}
+	if at := slices.IndexFunc(part.messages, func(m message) bool { return m.Type == frozen.UndecodableType }); at >= 0 && c.opts.Refused {
+		return fmt.Errorf("%w: the consumer would refuse a message again: give its limit as --max-payload or MaxPayload (%s)", outbox.ErrInvalid, part.messages[at].Headers[frozen.ReasonHeader])
 	}
 	if h != nil && len(part.messages) > 0 {
 		if err := c.r.storeHeld(ctx, h, part.messages); err != nil {

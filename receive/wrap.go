@@ -28,7 +28,7 @@ func (m Middleware) store(ctx context.Context, deliveries []Delivery, next func(
 	}
 	if len(deliveries) == 1 {
 		d := deliveries[0]
-		d.refused = fmt.Errorf("middleware has refused it, and a requeue does not ask again: discard it, and catch up if you need it: %w", err)
+		d.refused = fmt.Errorf("middleware has refused it, and a requeue does not ask again: discard it, and catch up with --refused if you need it: %w", err)
 		return next(ctx, []Delivery{d})
 	}
 	for one := range slices.Chunk(deliveries, 1) {

@@ -132,10 +132,20 @@ func TestOversizedMessage(t *testing.T) {
 	s.billing.configure = nil
 	s.billing.start()
 	s.billing.allowCatchUp()
+	s.await("the newer message to wait", func() error {
+		if column[int](s.billing.db, "SELECT count(*) FROM billing_parked WHERE type = 'order.changed' AND state = 'held'")[0] == 0 {
+			return errors.New("none is held")
+		}
+		return nil
+	})
 	s.connect(s.billing.db)
 	s.Replace(`--id ID`, "--id "+strings.Join(letters, " --id "))
 	s.Replace(`--since 2h`, "--since "+s.began+" --before-first-run")
 	s.run(page, `^outbox discard`)
+	low := strings.Replace(s.Local(t, page.Take(`^outbox catch-up`)), "8388608", "1024", 1)
+	if code, output := s.try(low + " --dry-run"); code == 0 || !strings.Contains(output, "would refuse a message again") {
+		t.Errorf("with the old limit, the catch-up exits with %d:\n%s", code, output)
+	}
 	if output := s.runTo(3, page, `^outbox catch-up`); !strings.Contains(output, "busy") {
 		t.Errorf("the catch-up does not list the key that has gone on:\n%s", output)
 	}

@@ -26,7 +26,7 @@ const (
 const PassedAdvice = "it can be decoded now, but its key has gone on, or may have: discard it, or requeue it with --reorder to handle it after the newer messages"
 
 // FinalAdvice says what helps with a [Letter] that is final.
-const FinalAdvice = "fix the cause, discard it, and get it again with outbox catch-up"
+const FinalAdvice = "fix the cause, discard it, and get it again with outbox catch-up --refused"
 
 // ArrivalHeader holds the [Arrival] of a message that was decoded again.
 const ArrivalHeader = "outbox-arrival"

@@ -26,6 +26,8 @@ type Consumer struct {
 	Handlers string
 	// Reports are those of its receivers.
 	Reports []outbox.ReceiverState
+	// LacksRefused makes [Consumer.Has] ignore the dead letter of a message that a receiver has refused.
+	LacksRefused bool
 
 	box    *outbox.Outbox
 	engine *engine.Engine
@@ -122,6 +124,9 @@ func (c *Consumer) Has(ctx context.Context, ids [][16]byte) (map[[16]byte]bool, 
 		if err := search(name, func(id [16]byte) uuid.UUID { return id }); err != nil {
 			return nil, err
 		}
+	}
+	if c.LacksRefused {
+		return has, nil
 	}
 	return has, search(frozen.Receipts, DeadID)
 }

@@ -47,7 +47,7 @@ The consumer's user needs the roles of operator, relay and consumer.` + scope.Pa
     --to 'sqlite:billing.db#prefix=billing' --since 2026-01-31T15:04:05Z`,
 	FlagGroups: []cli.FlagGroup{
 		{Title: "Common flags", Names: "from to topic since"},
-		{Title: "Catch-up flags", Names: "dry-run again reorder before-first-run max-payload"},
+		{Title: "Catch-up flags", Names: "dry-run again reorder refused before-first-run max-payload"},
 	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		c := &catchUp{pair: scope.PairFlags{Fills: true}}
@@ -56,6 +56,7 @@ The consumer's user needs the roles of operator, relay and consumer.` + scope.Pa
 		fs.Func("since", "the `time` before the first missing message was published: 2h or 2026-01-31T15:04:05Z", timeFlag(&c.opts.Since))
 		fs.BoolVar(&c.opts.Again, "again", false, "also repair the keys that have gone on; the consumer handles their newer messages again")
 		fs.BoolVar(&c.opts.Reorder, "reorder", false, "give the keys that have gone on only their missing messages, although those may then overwrite newer data")
+		fs.BoolVar(&c.opts.Refused, "refused", false, "also bring the messages that the consumer has refused or found oversized; discard their dead letters first")
 		fs.BoolVar(&c.opts.BeforeFirstRun, "before-first-run", false, "also store messages that are older than the consumer's first run")
 		fs.BoolVar(&c.opts.DryRun, "dry-run", false, "count the messages without storing them")
 		cli.NumberFlag(fs, &c.opts.MaxPayload, "max-payload", "the consumer's largest payload in `bytes`; default: that of the shop file, or 4194304")
@@ -160,6 +161,9 @@ func (c *catchUp) advise(report *catchUpReport, pair *scope.Pair) {
 		report.advice = "The producer has erased or purged a newer message of each, so it cannot follow again. Send their state from the producer's own data."
 	default:
 		flags := sinceFlag(c.opts.Since)
+		if c.opts.Refused {
+			flags += " --refused"
+		}
 		if c.opts.BeforeFirstRun {
 			flags += " --before-first-run"
 		}
