@@ -122,6 +122,21 @@ func TestCatchUpBringsRefusedMessagesOnRequest(t *testing.T) {
 	})
 }
 
+func TestCatchUpBringsAReplayWithoutItsDeadline(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, f := newShipper(t), start(t, receive.Config{})
+		f.store(p.ship("first")...)
+		p.add(outbox.Message{Topic: "steps", Key: "late", Type: "step", Payload: []byte("1"), Deadline: time.Now().Add(-time.Hour)})
+		p.drain()
+		time.Sleep(time.Second)
+		_, err := p.o.Replay(t.Context(), outbox.Filter{States: []string{outbox.Expired}}, 0)
+		f.must(err)
+		p.ship()
+		f.catchUp(p, receive.CatchUpOptions{})
+		f.wantStepsByKey(map[string][]int{"first": {1}, "late": {1}})
+	})
+}
+
 func TestCatchUpReordersOnRequest(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p, f := newShipper(t), start(t, receive.Config{})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -47,6 +48,7 @@ func (p *Producer) event(row *dialect.Row) (event, bool) {
 		Seq: row.Seq, Lane: row.Lane, CreatedAt: row.CreatedAt, Source: cmp.Or(p.Source, cloudevents.DefaultSource),
 	}
 	err := json.Unmarshal([]byte(row.Headers), &m.Headers)
+	frozen.DropReplayedExpiry(row.Replay, m.Headers)
 	return event{Message: m, place: p.TopicPrefix + row.Topic}, err == nil
 }
 

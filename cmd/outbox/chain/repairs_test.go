@@ -41,7 +41,7 @@ func (w *world) replayDropped() {
 			continue
 		}
 		w.log("%v is back", m)
-		m.gone = ""
+		m.gone, m.mayExpire = "", m.mayExpire && p.backup != nil
 		for _, c := range w.consumers {
 			if w.revisions && m.Key != "" {
 				c.excused[m] = givenUp // its revision may have been skipped

@@ -58,3 +58,11 @@ func ParseExpiry(value string) time.Time {
 	deadline, _ := timestamp.Parse(value)
 	return deadline
 }
+
+// DropReplayedExpiry deletes the deadline from the headers of a message that was replayed so many times. A replay never
+// expires, but its row keeps the header, so whatever passes the row on must call this.
+func DropReplayedExpiry(replay int, headers map[string]string) {
+	if replay > 0 && !ParseExpiry(headers[ExpiryHeader]).IsZero() {
+		delete(headers, ExpiryHeader)
+	}
+}
