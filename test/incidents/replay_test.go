@@ -29,7 +29,7 @@ func TestHandlersBug(t *testing.T) {
 			// Both releases bear a second run, as the page says. Only the first writes wrong amounts.
 			release := func(factor string) func(*instance) {
 				return func(i *instance) {
-					i.handle(orderPlaced, execute("INSERT INTO invoices (id, cents) VALUES ($1, $2) ON CONFLICT DO NOTHING"))
+					i.handle(orderPlaced, execute("INSERT INTO invoices (id, cents) VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET cents = $2"))
 					i.handle(orderChanged, execute("UPDATE invoices SET cents = $2::bigint * "+factor+" WHERE id = $1"))
 					consumer.Handle(i.Consumer, orderPlaced, func(ctx context.Context, tx *sql.Tx, o order) (err error) {
 						if cause := consumer.Message(ctx); cause.Headers["replayof"] == "" {

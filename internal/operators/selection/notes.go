@@ -40,8 +40,8 @@ const nameLoss = "name it with --id or --type " + frozen.LostType
 
 // WaitingNotes returns the notes of a requeue or a discard.
 func (c *Counts) WaitingNotes() (notes Notes) {
-	notes.Count(c.Losses, "notice", "this takes %s of a loss, and ends that alarm; the lost messages come back only with outbox catch-up, so run that and outbox verify first")
-	notes.Count(c.Spared.Losses, "notice", "this spares %s of a loss: once you have caught up and verified, discard the notice, and "+nameLoss)
+	notes.Count(c.Losses, "notice", "this takes %s of a loss, and ends that alarm; that brings nothing back, so take the notice's other steps first")
+	notes.Count(c.Spared.Losses, "notice", "this spares %s of a loss: once you have taken its steps, discard the notice, and "+nameLoss)
 	notes.Count(c.Spared.Erased, "erased message", "this leaves out %s, whose content is gone: only a discard helps")
 	notes.Count(c.Spared.Final, "oversized or refused message", "this leaves out %s, which neither a requeue nor an edit can help: "+frozen.FinalAdvice)
 	notes.Count(c.Spared.Overtaken, "undecodable message", "this leaves out %s whose key has gone on, or may have: --reorder requeues those too, behind the newer ones")

@@ -11,7 +11,7 @@ import (
 )
 
 func writeInvoice(ctx context.Context, tx *sql.Tx, o Order) error {
-	_, err := tx.ExecContext(ctx, "INSERT INTO invoices (id, cents) VALUES ($1, $2) ON CONFLICT DO NOTHING", o.ID, o.Cents)
+	_, err := tx.ExecContext(ctx, "INSERT INTO invoices (id, cents) VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET cents = $2", o.ID, o.Cents)
 	return err
 }
 
