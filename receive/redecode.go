@@ -36,7 +36,11 @@ type redecoding struct {
 	// The settings may be new, so a run has a round at its start. It has another before its first store, because the instance
 	// that it replaces may have kept reading until then.
 	atStart, beforeStore atomic.Bool
+	failures             int // of the round before the first store, while the database has answered
 }
+
+// mostFailures keeps a round that cannot succeed, as under a statement timeout, from stopping the consumer.
+const mostFailures = 3
 
 func (d *redecoding) arm() {
 	d.atStart.Store(true)
@@ -67,11 +71,25 @@ func (r *Receiver) redecodeFirst(ctx context.Context) error {
 		brief, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		stats, err := r.outbox.Store().Stats(brief, r.outbox.DB(), 1)
-		if err == nil && mayHaveLetters(stats) {
+		if err != nil {
+			return r.wrap(decodeAgain, err)
+		}
+		if mayHaveLetters(stats) {
 			err = r.redecode(ctx)
 		}
-		due.Store(err != nil)
-		return r.wrap(decodeAgain, err)
+		if err != nil && ctx.Err() == nil {
+			r.redecoding.failures++
+		}
+		switch {
+		case err == nil:
+		case r.redecoding.failures < mostFailures:
+			return r.wrap(decodeAgain, err)
+		default: // the letters stay dead, and the rule guards their keys
+			r.log.WarnContext(ctx, "receiver cannot decode its dead letters again, and reads on", "error", r.wrap(decodeAgain, err))
+		}
+		r.redecoding.failures = 0
+		due.Store(false)
+		return nil
 	})
 }
 

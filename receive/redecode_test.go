@@ -111,6 +111,20 @@ func TestRollingDeployDecodesBeforeAnythingNewer(t *testing.T) {
 	})
 }
 
+func TestReceiverReadsOnIfItCannotDecodeAgain(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := start(t, receive.Config{})
+		f.store(plainStep("a1"))
+		f.wantNames("")
+		f.exec(`CREATE TRIGGER stubborn BEFORE UPDATE OF headers ON outbox_parked BEGIN SELECT RAISE(ABORT, 'no'); END`)
+		f = f.restart(withPlain)
+		<-f.offer(plainStep("a2")) // the receiver insists on it
+		if f.wantNames("a1 a2"); !strings.Contains(f.log.String(), "and reads on") {
+			t.Errorf("the log lacks the warning:\n%s", f.log.String())
+		}
+	})
+}
+
 func TestUndecodableMessageNeedsConsentToFollowANewerOne(t *testing.T) {
 	for _, waits := range []bool{true, false} {
 		bubble.Test(t, func(t *testing.T) {
