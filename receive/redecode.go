@@ -130,7 +130,7 @@ type round struct {
 	keys     map[int64]bool // those for which ahead is complete
 	ahead    keyorder.Ahead[int64]
 
-	replaced, passed int
+	decoded, passed int
 	toBury           [][16]byte // the requeued letters that are passed
 }
 
@@ -166,8 +166,8 @@ func (r *Receiver) redecode(ctx context.Context) error {
 	if err == nil {
 		err = n.source.MakeDue(ctx, n.toBury)
 	}
-	if n.replaced > 0 {
-		r.log.InfoContext(ctx, "receiver has decoded messages again", "messages", n.replaced)
+	if n.decoded > 0 && err == nil {
+		r.log.InfoContext(ctx, "receiver has decoded messages again", "messages", n.decoded)
 	}
 	if n.passed > 0 {
 		r.log.WarnContext(ctx, "receiver can decode dead letters now, but their keys have gone on, or may have",
@@ -237,9 +237,13 @@ func (n *round) settle(ctx context.Context, claims []claim) (err error) {
 		return err
 	}
 	since := int64(math.MaxInt64)
-	ids := make([][16]byte, len(claims))
+	ids, doubtful := make([][16]byte, len(claims)), make(map[int64]bool)
 	for i, c := range claims {
-		if ids[i] = c.id; c.ordered && c.arrival.At >= n.recorded {
+		switch ids[i] = c.id; {
+		case !c.ordered:
+		case c.arrival.At < n.recorded || doubtful[c.key]: // its later letters stay too, so that an operator can send all in order
+			doubtful[c.key] = true
+		default:
 			n.keys[c.key], since = true, min(since, c.arrival.At)
 		}
 	}
@@ -250,6 +254,7 @@ func (n *round) settle(ctx context.Context, claims []claim) (err error) {
 	}
 	var h *hold.Hold
 	if slices.ContainsFunc(claims, n.allows) {
+		n.r.log.InfoContext(ctx, "receiver decodes dead letters again, and all instances wait for that", "messages", len(claims))
 		if h, err = hold.Take(ctx, n.r.outbox, n.r.gate); err != nil {
 			return err
 		}
@@ -286,7 +291,9 @@ func (n *round) settleSome(ctx context.Context, h *hold.Hold, letters []letter) 
 		switch allowed := n.allows(l.claim); {
 		case allowed && h == nil: // it has changed since the survey, so the next round takes it
 		case allowed:
-			messages = append(messages, l.decoded...)
+			if messages = append(messages, l.decoded...); l.decodes {
+				n.decoded++
+			}
 			fallthrough
 		case stored[l.decoded[0].ID]:
 			replaced, results[l.ID] = append(replaced, l.Parked), l.decoded[0].ID
@@ -324,7 +331,6 @@ func (n *round) retire(ctx context.Context, letters []*outbox.Parked, results ma
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	discarded, err := n.r.outbox.Discard(ctx, old, 0)
-	n.replaced += discarded
+	_, err := n.r.outbox.Discard(ctx, old, 0)
 	return err
 }

@@ -186,12 +186,15 @@ func TestPurgeMayHideThatAKeyHasGoneOn(t *testing.T) {
 		time.Sleep(time.Second)
 		_, err := f.o.Purge(t.Context(), 0, 0)
 		f.must(err)
-		f.stop()
+		time.Sleep(time.Second)
+		f.store(plainStep("a3"))
 		f = f.restart(withPlain)
 		time.Sleep(time.Second)
-		if got := f.drain(); len(got) != 1 || got[0].Key != "" || len(f.dead()) != 1 {
-			t.Errorf("published %+v, and %d letters are dead; want only the message without a key, and a1", got, len(f.dead()))
+		if got := f.drain(); len(got) != 1 || got[0].Key != "" || len(f.dead()) != 2 {
+			t.Errorf("published %+v, and %d letters are dead; want only the message without a key, and a1 and a3 dead", got, len(f.dead()))
 		}
+		f.requeueAll(outbox.RequeueOptions{Reorder: true})
+		f.wantNames("a1 a3")
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
 )
 
 // discardedHeads discards the dead heads of two keys, and delivers the one message that this releases.
@@ -33,6 +34,15 @@ func TestUndoSparesKeysThatHaveGoneOn(t *testing.T) {
 		s.Says(cli.ExitOK, "audit", "undo", "--all --reorder")
 		s.Says(cli.ExitUsage, "undo", "nothing is selected")
 	})
+}
+
+func TestReplayAtAConsumerSaysWhatItLeavesOut(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	for _, ignore := range []bool{true, false} {
+		s.OK(`{"topic":"t","type":"order.placed","key":"k","data":{}}`, "enqueue")
+		uitest.Handle(t, boxOf(s), ignore)
+	}
+	hides(t, s.Says(cli.ExitOK, "replay --key k", "1 message replayed", "leaves out 1 message", "--reorder"), "catch-up")
 }
 
 func TestRequeueSparesKeysThatHaveGoneOn(t *testing.T) {

@@ -1,10 +1,12 @@
 package chain_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -30,6 +32,15 @@ func (w *world) replay() {
 // replayDropped replays what a producer has discarded or let expire.
 func (w *world) replayDropped() {
 	p := oneOf(w, w.producers...)
+	if !w.revisions && w.oneIn(2) { // an outage has let a message expire, and its key goes on
+		late, next := &message{from: p, mayExpire: true}, &message{from: p}
+		late.Topic, late.Type, late.Key, late.Deadline = topics[0], placed, p.name+"1", time.Now().Add(-time.Hour)
+		next.Topic, next.Type, next.Key = topics[0], placed, fmt.Sprint(p.name, oneOf(w, 1, 2))
+		w.send(late)
+		w.send(next)
+		w.log("enqueue %v, which is overdue, and %v", late, next)
+		time.Sleep(2 * time.Second)
+	}
 	p.relay.stop() // in place of a pause
 	w.observe()
 	w.command(&p.place, "replay", "--state", oneOf(w, outbox.Expired, outbox.Discarded))

@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
 // Replay is the command outbox replay.
@@ -111,7 +112,15 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 	}
 	r.whyNone += headerHint(f)
 	onlyPublished := byDefault || slices.Equal(f.States, []string{outbox.Published})
-	needsCount := opts.DryRun || opts.NewIDs || opts.Limit > 0 || p.Progress().Visible()
+	controls, err := control.Read(ctx, o.Store(), o.DB())
+	ofHandlers := err != nil || controls.Handlers.Consumer != "" // such a replay may leave messages out, and must say so
+	needsCount := opts.DryRun || opts.NewIDs || opts.Limit > 0 || p.Progress().Visible() || ofHandlers
+	if !opts.NewIDs {
+		r.ofPublished = sameIDsHint
+	}
+	if !opts.NewIDs && !ofHandlers {
+		r.ofPublished += catchUpHint
+	}
 	run := r.replaySelection
 	if onlyPublished && !needsCount {
 		run = r.replayUncounted
@@ -128,8 +137,10 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 	return reply, fmt.Errorf("%w\nat least %s replayed before; continue with the same command and %s--resume %s", broken, cli.Messages(broken.Replayed), rest, broken.Resume)
 }
 
-const sameIDsHint = "consumers skip the messages that they have handled; --new-ids makes them handle those again\n" +
-	"to give a consumer messages that it lacks, use outbox catch-up: a replay would bring them behind newer ones\n"
+const (
+	sameIDsHint = "consumers skip the messages that they have handled; --new-ids makes them handle those again\n"
+	catchUpHint = "to give a consumer messages that it lacks, use outbox catch-up: a replay would bring them behind newer ones\n"
+)
 
 // incomplete marks the reply of a replay whose span a purge has reached, unless keptSince is zero.
 func incomplete(reply scope.Reply, keptSince time.Time) (scope.Reply, error) {
@@ -154,8 +165,11 @@ func (r repair) replaySelection(ctx context.Context, p *cli.Process, o *database
 	defer r.selection.Close() //nolint:errcheck // it only removes a temporary file
 	progress.total = r.selection.Len()
 	states := r.selection.States()
-	if states[outbox.Published] > 0 && !opts.NewIDs {
-		p.Tell(sameIDsHint)
+	if states[outbox.Published] > 0 && r.ofPublished != "" {
+		p.Tell("%s", r.ofPublished)
+	}
+	if order := r.selection.Order(); order.OvertakenKeys > 0 || order.Incomplete {
+		r.whyNone = "" // the notes say why
 	}
 	r.split = len(f.States) > 1 || len(states) > 1
 	reply, err := r.run(ctx, p, o)
@@ -175,7 +189,7 @@ func (r repair) replayUncounted(ctx context.Context, p *cli.Process, o *database
 	opts.Progress = progress.report
 	n, err := operator.ReplayWith(ctx, f, opts)
 	if n > 0 {
-		p.Tell(sameIDsHint)
+		p.Tell("%s", r.ofPublished)
 	}
 	if purged, ok := errors.AsType[*outbox.PurgedError](err); ok {
 		return incomplete(r.reply(r.done, n, n, tell(p, o, []string{purged.Error()})), purged.KeptSince)

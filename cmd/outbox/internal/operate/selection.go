@@ -22,6 +22,8 @@ type repair struct {
 	split     bool     // the filter names several states, so the reply counts each
 	whyNone   string   // ends the text if nothing is selected
 	notes     []string // the command's own, besides those of the selection
+	// ofPublished is told if a replay takes published messages.
+	ofPublished string
 }
 
 // run tells the notes before it changes anything.
