@@ -131,7 +131,7 @@ type round struct {
 	ahead    keyorder.Ahead[int64]
 
 	decoded, passed int
-	toBury           [][16]byte // the requeued letters that are passed
+	toBury          [][16]byte // the requeued letters that are passed
 }
 
 // A letter is an undecodable message, with what a round has decoded from it.
