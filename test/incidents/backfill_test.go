@@ -180,7 +180,7 @@ func (b *backfill) startBilling2() {
 	c.start()
 	first := len(b.orders.committed())
 	c.excuse("it is older than its start", func(m *message) bool { return m.Number < first })
-	b.runUntil(0, page, `^outbox health`)
+	b.runUntil(0, page, `^outbox status`)
 	b.orders.awaitTraffic(12)
 	b.Replace(`--since \d+[hm]`, "--since "+now()) // the pages' spans would reach the purge
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/helpers/backoff"
+	"github.com/outbox-suite/outbox/internal/operators/control"
 )
 
 // A replay with new ids can let the newer messages follow again. So it keeps the rule of package keyorder in two ways:
@@ -24,6 +26,14 @@ type OrderError struct{ reason string }
 
 func (e *OrderError) Error() string {
 	return e.reason + "; to accept that old data may overwrite new data, add --reorder, or set Reorder in Go"
+}
+
+// awaitSettles waits until the settles that began before q have committed. The filter would miss their rows, which do not count as late either.
+func (s *Source) awaitSettles(ctx context.Context, q *Request) error {
+	if q.keepsOrder() && !q.resumed && control.HasRelay(ctx, s.engine, s.db) && !backoff.Sleep(ctx, overlap) {
+		return ctx.Err()
+	}
+	return nil
 }
 
 // checkNewer returns the number of waiting messages that must follow the plan's, or an [*OrderError].

@@ -128,6 +128,9 @@ func changeSetup(
 				}
 				defer selection.Close() //nolint:errcheck // it only removes a temporary file
 				r := repair{selection: selection, by: by, dryRun: *dryRun, done: done, split: len(f.States) > 1, whyNone: o.Address(whyNone(f.Filter, done)) + headerHint(f.Filter)}
+				if done == "requeued" && len(selection.Notes()) > 0 {
+					r.whyNone = "" // the notes say why
+				}
 				if done == "discarded" && r.split {
 					r.notes = scheduledNotes(selection)
 				}
