@@ -24,7 +24,13 @@ var allStates = []string{dialect.Scheduled, dialect.Retry, dialect.Held, dialect
 // messages it changed.
 func (t *trial) requeue(f outbox.Filter) int { return t.command("requeue", t.operator.Requeue, f) }
 func (t *trial) discard(f outbox.Filter) int { return t.command("discard", t.operator.Discard, f) }
-func (t *trial) replay(f outbox.Filter) int  { return t.command("replay", t.operator.Replay, f) }
+
+// replay replays all that f selects, also in keys that have gone on.
+func (t *trial) replay(f outbox.Filter) int {
+	return t.command("replay", func(ctx context.Context, f outbox.Filter, limit int) (int, error) {
+		return t.operator.ReplayWith(ctx, f, outbox.ReplayOptions{Limit: limit, Reorder: true})
+	}, f)
+}
 
 func (t *trial) command(name string, do func(context.Context, outbox.Filter, int) (int, error), f outbox.Filter) int {
 	n, err := do(t.ctx, f, 0)

@@ -276,7 +276,7 @@ func (s *soak) replaySome() {
 	}
 	if len(ids) > 0 {
 		s.operate("replay", func() error {
-			_, err := s.operator.Replay(s.ctx, outbox.Filter{IDs: ids}, 0)
+			_, err := s.operator.ReplayWith(s.ctx, outbox.Filter{IDs: ids}, outbox.ReplayOptions{Reorder: true})
 			return err
 		})
 	}
