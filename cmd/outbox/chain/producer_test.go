@@ -46,6 +46,7 @@ type message struct {
 	published bool // the model has seen that
 	mayExpire bool
 	erased    bool
+	skipped   bool // a consumer was told not to wait for its revision
 	// gone says why the producer may never publish it.
 	gone string
 	// unordered says why it may follow newer messages of its key.

@@ -127,6 +127,9 @@ func (w *world) mendDead(p *place, discarded func(*message)) {
 		m := w.messages[slices.IndexFunc(w.messages, func(m *message) bool { return m.ID == id })]
 		erased := outbox.IsErased(dead[i].Headers)
 		switch {
+		case m.skipped && strings.Contains(dead[i].Reason, "is past revision"): // a replay has brought it back too late
+			w.command(p, "discard", "--id", id.String())
+			discarded(m)
 		case !erased && !strings.Contains(dead[i].Reason, errFault.Error()) && !strings.Contains(dead[i].Reason, "Consumer.Skip"):
 			w.broken(3, "%v has no fault, but is dead in %s: %s", m, p.database, dead[i].Reason)
 		case erased, m.fault >= failsAlways && w.oneIn(3):
@@ -198,6 +201,7 @@ func (c *service) skipGaps() {
 		case passed >= revision[m.Key], c.excused[m] == beforeStart:
 		case (m.gone != "" || c.excused[m] == givenUp || m.erased && !c.isOwed(m)) && !c.waits(m):
 			w.log("%s skips the revision of %v", c.database, m)
+			m.skipped = true
 			check(w.t, c.instances[0].Skip(w.t.Context(), m.Key, revision[m.Key]))
 		default:
 			waits[m.Key] = true
