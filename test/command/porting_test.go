@@ -43,16 +43,19 @@ func TestPorting(t *testing.T) {
 	need.Program(t, "psql")
 	text := cmdtest.ReadFile(t, "../../docs/switch/porting.md")
 	blocks := regexp.MustCompile(`(?m)(^    .+\n)+`).FindAllString(text, -1)
-	if len(blocks) != 6 {
-		t.Fatalf("the test follows 6 blocks of commands, but the guide has %d", len(blocks))
+	if len(blocks) != 8 { // package incidents follows the two for subscribers
+		t.Fatalf("the test knows 8 blocks of commands, but the guide has %d", len(blocks))
 	}
-	guide := portingGuide{plan: blocks[0], test: blocks[1], move: blocks[2], grant: blocks[3], check: blocks[4]}
+	guide := portingGuide{plan: blocks[0], test: blocks[1], move: blocks[2], grant: blocks[3]}
+	for _, prompted := range regexp.MustCompile(`\$ (.+\n)`).FindAllStringSubmatch(blocks[4], -1) {
+		guide.check += prompted[1]
+	}
 	// Other tests run all scenarios, which need an idle server.
 	guide.test = strings.NewReplacer("--short", "--short --scenario '^Enqueue/'", "^Move/", "^Move/CarriesEverything").Replace(guide.test)
 	t.Run("usual", guide.port)
 
 	firstMove, _, _ := strings.Cut(guide.move, "\n")
-	guide.move = firstMove + "\n" + strings.Replace(blocks[5], "30m", "2s", 1)
+	guide.move = firstMove + "\n" + strings.Replace(blocks[7], "30m", "2s", 1)
 	guide.test = "" // the servers are the same
 	t.Run("forwarding", guide.port)
 }
