@@ -27,7 +27,12 @@ func Doubts(ctx context.Context, o *outbox.Outbox, s outbox.Scope) (list []strin
 // isUnknown reports whether no message has the scope's topic and type. Older done messages count if there is time to read them.
 func isUnknown(ctx context.Context, o *outbox.Outbox, s outbox.Scope) bool {
 	done := func(ctx context.Context, within time.Duration) (int, error) {
-		return o.Replayable(ctx, outbox.Filter{Topic: s.Topic, Type: s.Type, States: []string{outbox.Published, outbox.Discarded}, Since: within}, 1)
+		f := outbox.Filter{Topic: s.Topic, Type: s.Type, States: []string{outbox.Published, outbox.Discarded}, Since: within}
+		n, err := o.ReplayWith(ctx, f, outbox.ReplayOptions{Limit: 1, Reorder: true, DryRun: true}) // any match will do
+		if _, purged := errors.AsType[*outbox.PurgedError](err); purged {
+			return n, nil
+		}
+		return n, err
 	}
 	return findsNone(ctx, glance, func(ctx context.Context) (int, error) {
 		waiting := outbox.Filter{Topic: s.Topic, Type: s.Type, States: control.WaitingStates()}
