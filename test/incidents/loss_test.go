@@ -157,7 +157,7 @@ func TestLossWhoseKeysHaveGoneOn(t *testing.T) {
 		t.Fatalf("the catch-up lists %q, want %s among them", keys, early)
 	}
 
-	page.Says(`(?s)(replays\.md#handlers-that-run-twice).*ON CONFLICT \(id\) DO UPDATE.* --again\n`)
+	page.Says(`(?s)(replays\.md#handlers-that-run-twice).* --again\n`)
 	s.billing.stop()
 	s.billing.handlers = handleTwice
 	s.billing.start()

@@ -166,6 +166,7 @@ func TestRestoreBoth(t *testing.T) {
 			undone := s.restoreOrders(producer)
 			keys := s.listKeys(producer, s.warehouse)
 			if source == fromRedis {
+				s.sh(s.Local(t, "redis-cli XREADGROUP GROUP billing stopped COUNT 3 STREAMS orders '>'")) // as if it had stopped before it stored them
 				s.connect(s.billing.db)
 				s.run(skipping, `^redis-cli`)
 				s.run(skipping, `^outbox skip`)
