@@ -87,7 +87,7 @@ func (g portingGuide) port(t *testing.T) {
 		return err == nil && s.Ready == 0 && s.Retry+s.Held == 25 && len(ledger(t, source)) == 25*(accounts-1)
 	})
 	shows(t, old.log.String(), "this consumer is new")
-	shows(t, follow(g.plan), `"billing" stays behind (waiting messages: 25)`, "outbox move --prefix billing\n")
+	shows(t, follow(g.plan), `"billing" stays behind (waiting messages: 25)`, "outbox move --prefix billing --done 72h\n")
 	follow(g.test)
 
 	refused := old.keepPaying()
