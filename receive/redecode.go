@@ -127,7 +127,7 @@ type round struct {
 	source *selection.Source
 	// recorded is the time since which the outbox has every handled message. An older letter's key may have gone on unseen.
 	recorded int64
-	keys     map[int64]bool // those for which ahead is complete
+	keys     map[int64]bool // the keys that the round has searched for newer messages
 	ahead    keyorder.Ahead[int64]
 
 	decoded, passed int

@@ -18,7 +18,7 @@ const (
 	nobody   = "nobody" // gets the roles that no user needs
 )
 
-// A database belongs to the owner, who also runs the test's own statements.
+// A database is one service's database. The test runs its own statements there as the user "owner".
 type database struct {
 	s    *site
 	name string

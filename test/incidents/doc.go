@@ -12,7 +12,7 @@
 //	warehouse  reads what billing reads, and must notice nothing of billing's incidents
 //
 // No program or command runs as the superuser. Each service has the roles that the manual gives it. The page's commands run as
-// an operator, who has only that role: $ORDERS_DSN and $BILLING_DSN are the operator's, and site.connect sets $OUTBOX_DSN.
+// a user with only the operator's role. $ORDERS_DSN and $BILLING_DSN log in as that user, and site.connect sets $OUTBOX_DSN.
 // For more, see database.dsn and service.allowCatchUp.
 //
 // # The judge

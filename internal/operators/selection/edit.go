@@ -67,26 +67,37 @@ func LaneSteps[T any](list []T, describe func(T) (lane, size int)) (steps [][]T)
 
 // SplitByStored splits a list into steps by the size of the parked messages that its items name.
 func SplitByStored[T any](ctx context.Context, s *Source, list []T, id func(T) [16]byte) ([][]T, error) {
-	sizes := make(map[[16]byte]int)
-	err := inParts(ctx, s, &s.lookups, list, func(part []T) error {
-		ids := make([][16]byte, len(part))
-		for i := range part {
-			ids[i] = id(part[i])
-		}
-		found, err := s.tables.Sizes(ctx, dialect.ParkedTable, ids)
-		maps.Copy(sizes, found)
-		return err
-	})
+	ids := make([][16]byte, len(list))
+	for i := range list {
+		ids[i] = id(list[i])
+	}
+	sizes, err := s.sizes(ctx, ids, dialect.ParkedTable)
 	if err != nil {
 		return nil, err
 	}
 	return stepsOf(list, func(item T) int { return sizes[id(item)] }), nil
 }
 
-// Messages returns the parked rows of a step's ids as they are stored, with their content, in pos order.
-func (s *Source) Messages(ctx context.Context, ids [][16]byte) (all []*dialect.Parked, err error) {
+// sizes returns the bytes that each id has in the last of the tables that has it.
+func (s *Source) sizes(ctx context.Context, ids [][16]byte, tables ...dialect.Table) (map[[16]byte]int, error) {
+	sizes := make(map[[16]byte]int)
+	for _, table := range tables {
+		err := inParts(ctx, s, &s.lookups, ids, func(part [][16]byte) error {
+			found, err := s.tables.Sizes(ctx, table, part)
+			maps.Copy(sizes, found)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return sizes, nil
+}
+
+// Messages returns a table's rows of a step's ids as they are stored, with their content, in pos order.
+func (s *Source) Messages(ctx context.Context, table dialect.Table, ids [][16]byte) (all []*dialect.Parked, err error) {
 	err = inParts(ctx, s, &s.lookups, distinct(ids), func(part [][16]byte) error {
-		list, err := s.tables.Messages(ctx, dialect.ParkedTable, part)
+		list, err := s.tables.Messages(ctx, table, part)
 		for i := 0; i < len(list) && err == nil; i++ {
 			all = append(all, &list[i])
 		}
@@ -96,9 +107,9 @@ func (s *Source) Messages(ctx context.Context, ids [][16]byte) (all []*dialect.P
 	return all, err
 }
 
-// ToEdit is like [Source.Messages], by id. If an id has dead rows, an edit means those, so ToEdit leaves out the others.
+// ToEdit returns the parked rows of a step's ids with their content, by id. If an id has dead rows, an edit means those, so ToEdit leaves out the others.
 func (s *Source) ToEdit(ctx context.Context, ids [][16]byte) (map[[16]byte][]*dialect.Parked, error) {
-	list, err := s.Messages(ctx, ids)
+	list, err := s.Messages(ctx, dialect.ParkedTable, ids)
 	rows := make(map[[16]byte][]*dialect.Parked, len(list))
 	for _, m := range list {
 		switch others := rows[m.ID]; {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"time"
@@ -158,7 +157,7 @@ func (s *Source) copyLate(ctx context.Context, q *Request, ids [][16]byte) (tota
 	for _, id := range ids {
 		copyIDs = append(copyIDs, q.copyID(id))
 	}
-	copied, sizes := make(map[[16]byte]bool), make(map[[16]byte]int)
+	copied := make(map[[16]byte]bool)
 	for _, table := range messageTables {
 		copies, err := s.byID(ctx, table, Filter{}, copyIDs)
 		if err != nil {
@@ -167,14 +166,10 @@ func (s *Source) copyLate(ctx context.Context, q *Request, ids [][16]byte) (tota
 		for i := range copies {
 			copied[copies[i].ID] = true
 		}
-		err = inParts(ctx, s, &s.lookups, ids, func(part [][16]byte) error {
-			found, err := s.tables.Sizes(ctx, table, part)
-			maps.Copy(sizes, found)
-			return err
-		})
-		if err != nil {
-			return 0, err
-		}
+	}
+	sizes, err := s.sizes(ctx, ids, messageTables...)
+	if err != nil {
+		return 0, err
 	}
 	ids = slices.DeleteFunc(ids, func(id [16]byte) bool { return copied[q.copyID(id)] })
 	for _, step := range stepsOf(ids, func(id [16]byte) int { return sizes[id] }) {

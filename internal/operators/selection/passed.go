@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/engines/frozen"
 	"github.com/outbox-suite/outbox/internal/operators/keyorder"
 )
 
@@ -21,13 +22,10 @@ import (
 // settleTime bounds how long after its done_at a row is committed.
 const settleTime = time.Minute
 
-// mayBeLacked reports whether q may send a message that its recipients lack, under its own id.
-func (q *Request) mayBeLacked() bool {
-	return !q.NewIDs && (q.Outcome != dialect.Published || q.handlers != "")
+// leavesPassed reports whether q may send lacked messages under their own ids, and must leave out those whose keys have gone on.
+func (q *Request) leavesPassed() bool {
+	return !q.NewIDs && !q.Reorder && (q.Outcome != dialect.Published || q.handlers != "")
 }
-
-// leavesPassed reports whether q leaves out the lacked messages whose keys have gone on.
-func (q *Request) leavesPassed() bool { return q.mayBeLacked() && !q.Reorder }
 
 // unhandled returns the ids of the published rows that no handler has got. It returns none unless handlers serve the outbox.
 func (s *Source) unhandled(ctx context.Context, q *Request, rows []Row) (map[[16]byte]bool, error) {
@@ -40,7 +38,7 @@ func (s *Source) unhandled(ctx context.Context, q *Request, rows []Row) (map[[16
 			lacked[rows[i].ID] = true
 		}
 	}
-	for _, name := range slices.Compact([]string{q.handlers, q.Tables.Prefix}) { // a move may have changed the prefix
+	for _, name := range frozen.ConsumerNames(q.Tables.Prefix, q.handlers)[1:] { // all but the receipts
 		err := inParts(ctx, s, &s.lookups, slices.SortedFunc(maps.Keys(lacked), compareIDs), func(part [][16]byte) error {
 			ids := make([]string, len(part))
 			for i, id := range part {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -33,29 +32,19 @@ func (s *Source) Undecodable(ctx context.Context, visit func(*Row)) error {
 func (s *Source) Waiting(ctx context.Context, ids [][16]byte, visit func([]*dialect.Parked) error) error {
 	tables := []dialect.Table{dialect.ReadyTable, dialect.ParkedTable} // in the order in which messages move
 	for some := range slices.Chunk(ids, Step) {
-		sizes := make(map[[16]byte]int)
-		for _, table := range tables {
-			err := inParts(ctx, s, &s.lookups, some, func(part [][16]byte) error {
-				found, err := s.tables.Sizes(ctx, table, part)
-				maps.Copy(sizes, found)
-				return err
-			})
-			if err != nil {
-				return err
-			}
+		sizes, err := s.sizes(ctx, some, tables...)
+		if err != nil {
+			return err
 		}
 		for _, step := range stepsOf(some, func(id [16]byte) int { return sizes[id] }) {
 			rows := make(map[[16]byte]*dialect.Parked)
 			for _, table := range tables {
-				err := inParts(ctx, s, &s.lookups, step, func(part [][16]byte) error {
-					found, err := s.tables.Messages(ctx, table, part)
-					for i := range found {
-						rows[found[i].ID] = &found[i]
-					}
-					return err
-				})
+				found, err := s.Messages(ctx, table, step)
 				if err != nil {
 					return err
+				}
+				for _, m := range found {
+					rows[m.ID] = m
 				}
 			}
 			var list []*dialect.Parked

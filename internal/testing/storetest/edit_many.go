@@ -64,7 +64,7 @@ func testEditReadsAsTheStore(f *Fixture) {
 	f.park(lease, "a1:dead* a2:held x:retry y:dead")
 	for _, m := range messages {
 		want := f.parkedRow(m.Topic)
-		list, err := selection.New(f.Resolved(), f.DB, Lanes).Messages(f.Context(), [][16]byte{m.ID})
+		list, err := selection.New(f.Resolved(), f.DB, Lanes).Messages(f.Context(), dialect.ParkedTable, [][16]byte{m.ID})
 		f.OK(err)
 		got := list[0]
 		f.Is("the due times of "+m.Topic+" agree", (got.DueIn.V-want.DueIn.V).Abs() < 30*time.Minute, true)
